@@ -54,6 +54,9 @@ type Route struct {
 	// OpenToRestricted admits callers whose credentials hold them to some series. All other routes refuse them.
 	// The handler must obey restrict.Of, or tell nothing about any series.
 	OpenToRestricted bool
+	// OpenToLogins admits every caller with valid credentials, whatever its scopes. A caller who names no tenant
+	// gets one of its own. The handler must tell nothing but who the caller is, or check the scope itself.
+	OpenToLogins bool
 
 	Runs Place
 	// AtShard1 has a node of another shard relay the request to the first shard, where Runs and Admit apply.
@@ -115,6 +118,12 @@ func (r Route) OnShard1() Route {
 func (r Route) ForRestricted() Route {
 	r.OpenToRestricted = true
 	return r
+}
+
+// ForLogins returns r with OpenToLogins and OpenToRestricted set.
+func (r Route) ForLogins() Route {
+	r.OpenToLogins = true
+	return r.ForRestricted()
 }
 
 // Accepting returns r with parameters, which spaces separate.

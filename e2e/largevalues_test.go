@@ -106,7 +106,7 @@ func (n *node) beginTransfer(method, headers string) net.Conn {
 		n.t.Fatal(err)
 	}
 	n.t.Cleanup(func() { _ = conn.Close() })
-	if _, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: varve\r\n%s\r\n", method, largePath, headers); err != nil {
+	if _, err := fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: localhost\r\n%s\r\n", method, largePath, headers); err != nil {
 		n.t.Fatal(err)
 	}
 	return conn

@@ -137,7 +137,7 @@ func (s *topicScale) awaitLength(topic string, want int) {
 func (s *topicScale) open(path string) (net.Conn, *bufio.Scanner) {
 	conn, err := new(net.Dialer).DialContext(s.b.Context(), "tcp", s.HTTP)
 	s.must(err)
-	_, err = io.WriteString(conn, "GET /kv/topics/"+path+" HTTP/1.1\r\nHost: varve\r\nAccept: text/event-stream\r\n\r\n")
+	_, err = io.WriteString(conn, "GET /kv/topics/"+path+" HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n")
 	s.must(err)
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil) //nolint:bodyclose // the caller closes the connection
 	if s.must(err); response.StatusCode != http.StatusOK {

@@ -27,6 +27,8 @@ const (
 	DetailUndeclared = "undeclared"
 	// DetailAwaited has a sentence for each keyspace, tenant or new data folder that waits for regions to agree.
 	DetailAwaited = "awaited"
+	// DetailConflicts has the keys with the latest conflicts. It is only for callers who may read keys.
+	DetailConflicts = "conflicts"
 )
 
 // Status is the response of /api/v1/status/regions, or one shard's share of it.

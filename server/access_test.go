@@ -21,7 +21,7 @@ import (
 // tokenOf is the token with one scope, or of a tenant.
 func tokenOf(name string) string { return strings.Repeat(name+"-", 8) }
 
-// guarded writes a web configuration with a token for each scope, one for the
+// guarded writes a web configuration with a token for each scope, which also covers keys, one for the
 // tenant team-a, and a user.
 func guarded(t *testing.T) string {
 	t.Helper()
@@ -32,10 +32,11 @@ func guarded(t *testing.T) string {
 	}
 	text := fmt.Sprintf("basic_auth_users: {alice: %s}\ntokens:\n", hash)
 	for _, name := range []string{"read", "write", "admin"} {
-		text += fmt.Sprintf("  - {name: %s, token_file: %s, scopes: [%s]}\n", name, name, name)
+		text += fmt.Sprintf("  - {name: %s, token_file: %s, scopes: [%s, keys]}\n", name, name, name)
 		writeFile(t, filepath.Join(dir, name), tokenOf(name))
 	}
-	text += "  - {name: team, token_file: team, tenants: [team-a]}\n  - {name: two, token_file: two, tenants: [team-a, team-b]}\n"
+	text += "  - {name: team, token_file: team, scopes: [read, write, admin], tenants: [team-a]}\n"
+	text += "  - {name: two, token_file: two, scopes: [read, write, admin], tenants: [team-a, team-b]}\n"
 	writeFile(t, filepath.Join(dir, "team"), tokenOf("team"))
 	writeFile(t, filepath.Join(dir, "two"), tokenOf("two"))
 	path := filepath.Join(dir, "web.yml")

@@ -52,8 +52,9 @@ func TestCertificatesAreUsersAtEveryNode(t *testing.T) {
 	writeFile(t, web, fmt.Sprintf(`%s
 tls_server_config: {cert_file: %s, key_file: %s, client_ca_file: %s, client_auth_type: VerifyClientCertIfGiven}
 client_certificates:
-  - {name: api, san: api.test, scopes: [read, write]}
-  - {name: viewer, san: viewer.test, scopes: [read]}
+  - {name: api, san: api.test, scopes: [read, write, keys]}
+  - {name: viewer, san: viewer.test, scopes: [read, keys]}
+  - {name: agent, san: agent.test, scopes: [read, write]}
   - {name: other, san: other.test, scopes: [read, write], tenants: [team-a]}
   - {name: labelled, san: labelled.test, scopes: [read, write], labels: {team: a}}
 `, users, files.CertFile, files.KeyFile, files.CAFile))
@@ -77,6 +78,7 @@ client_certificates:
 	}{
 		{client("api.test"), "201", `"?revision"?:`, "<nil>"},
 		{client("viewer.test"), "403", "permission denied", "lacks the scope write"},
+		{client("agent.test"), "403.*scope keys", "lacks the scope keys", "lacks the scope keys"},
 		{client("other.test"), "403", "user name is empty", "another tenant"},
 		{client("labelled.test"), "403", "user name is empty", "restricted by match or labels"},
 		{client("alice"), "401.*no entry for the certificate", "user name is empty", "no entry for the certificate"},

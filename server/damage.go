@@ -44,7 +44,16 @@ func (m *mending) openStore(ctx context.Context, c config.Config) (*pebblekv.Sto
 }
 
 func (m *mending) part(o *base) part.Part {
-	tell := func(ctx *fasthttp.RequestCtx) { front.SucceedAPI(ctx, m.queue.Status()) }
+	tell := func(ctx *fasthttp.RequestCtx) {
+		status := m.queue.Status()
+		if !front.MayKeys(ctx) {
+			for i := range status.Pending { // The bounds of damaged rows may be the keys of users.
+				status.Pending[i].Lower = nil
+				status.Pending[i].Upper = nil
+			}
+		}
+		front.SucceedAPI(ctx, status)
+	}
 	scrub := func(ctx *fasthttp.RequestCtx) {
 		m.queue.Scrub()
 		tell(ctx)

@@ -65,7 +65,7 @@ func TestCutDeletion(t *testing.T) {
 	}
 	defer conn.Close()
 	form := "match[]=a&match[]={b=\"" + strings.Repeat("b", 30_000) + "\"}"
-	fmt.Fprintf(conn, "POST /api/v1/admin/tsdb/delete_series HTTP/1.1\r\nHost: x\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s",
+	fmt.Fprintf(conn, "POST /api/v1/admin/tsdb/delete_series HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s",
 		len(form+"&start=1893456000"), form)
 	if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)

@@ -122,7 +122,7 @@ func TestRefusalsReachTheSender(t *testing.T) {
 	}
 	n.do("POST", "/api/v1/query", "query="+strings.Repeat("x", 5<<20), "Content-Type", "application/x-www-form-urlencoded").want(t, "large form", 400, "larger than")
 	n.get("/api/v1/write").want(t, "GET", 405, "")
-	if a := n.do("OPTIONS", "/api/v1/query", "", "Origin", "http://x.example"); a.code != 204 || a.header.Get("Access-Control-Allow-Origin") != "*" {
+	if a := n.do("OPTIONS", "/api/v1/query", "", "Origin", "http://x.example"); a.code != 204 || a.header.Get("Access-Control-Allow-Origin") != "" {
 		t.Errorf("preflight: %d %v", a.code, a.header)
 	}
 }

@@ -78,7 +78,7 @@ func (v visitor) expected(r *api.Route, method string) string {
 		return answered
 	case v.scopes == 0:
 		return deniedStranger
-	case v.scopes&front.ScopeOf(r.Needs) == 0, r.Consumes && v.scopes&auth.Read == 0:
+	case v.scopes&front.ScopeOf(r.Needs) == 0 && !r.OpenToLogins, r.Consumes && v.scopes&auth.Read == 0:
 		return deniedByScope
 	case v.foreign:
 		return deniedByTenant

@@ -99,7 +99,7 @@ func TestMongoUsersTLSAndReload(t *testing.T) {
 	configure := func(alice string) {
 		writeFile(t, web, fmt.Sprintf("%stls_server_config: {cert_file: %s, key_file: %s}\nusers: {alice: {%s}}\n", users, files.CertFile, files.KeyFile, alice))
 	}
-	configure("scram_sha256: '" + verifier + "'")
+	configure("scopes: [read, write, keys], scram_sha256: '" + verifier + "'")
 	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
 		withMongo(c, o)
 		c.Web.ConfigFile = web
@@ -117,15 +117,15 @@ func TestMongoUsersTLSAndReload(t *testing.T) {
 	n.mongo("read:"+tokenOf("read")+"@", plain, secure).counts("1, <nil>").inserts("lacks the scope write")
 	n.mongo("team:"+tokenOf("team")+"@", plain, secure).counts("another tenant")
 
-	reload("scopes: [read], scram_sha256: '" + verifier + "'")
+	reload("scopes: [read, keys], scram_sha256: '" + verifier + "'")
 	alice.counts("1, <nil>").inserts("lacks the scope write")
-	reload("scopes: [read], tenants: [anonymous]")
+	reload("scopes: [read, keys], tenants: [anonymous]")
 	alice.counts("the login has ended")
 	n.mongo("alice:wonder@", "", secure).counts("has no scram_sha256")
 	n.mongo("alice:wonder@", plain, secure).counts("1, <nil>")
-	reload("scopes: [read], tenants: [team-a], scram_sha256: '" + verifier + "'")
+	reload("scopes: [read, keys], tenants: [team-a], scram_sha256: '" + verifier + "'")
 	n.mongo("alice:wonder@", "", secure).counts("another tenant")
-	reload("scopes: [read], tenants: [anonymous], match: [up], scram_sha256: '" + verifier + "'")
+	reload("scopes: [read, keys], tenants: [anonymous], match: [up], scram_sha256: '" + verifier + "'")
 	n.mongo("alice:wonder@", "", secure).counts("restricted by match or labels")
 }
 

@@ -203,12 +203,13 @@ func Open(ctx context.Context, c config.Config, o Options) (_ *Node, err error) 
 	if err != nil {
 		return nil, err
 	}
-	gate, err := auth.Open(c.Web.ConfigFile, auth.Options{Log: n.log, Now: o.Now, Changed: n.warnWhenOpen})
+	asPrometheus := o.Prometheus != nil
+	gate, err := auth.Open(c.Web.ConfigFile, auth.Options{Log: n.log, Now: o.Now, Changed: n.warnWhenOpen, AsPrometheus: asPrometheus})
 	if err != nil {
 		return nil, err
 	}
 	gate.Register(n.registry)
-	n.access = front.NewAccess(gate, n.log, o.Now, n.registry)
+	n.access = front.NewAccess(gate, front.Protection{On: c.Web.ProtectedMode, AsPrometheus: asPrometheus}, n.log, o.Now, n.registry)
 	listener, err := o.Network.Listen(ctx, c.HTTP.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", c.HTTP.Listen, err)
@@ -535,6 +536,9 @@ func (n *Node) warnWhenOpen() {
 	switch gate := n.access.Gate; {
 	case !ok || a.IP.IsLoopback():
 	case !gate.Guarded() && n.options.Prometheus != nil: // It takes only the writes that its flags allow.
+	case !gate.Guarded() && n.Config().Web.ProtectedMode:
+		n.log.Warn("listening beyond this machine without authentication: whoever reaches the port can read metrics, "+
+			"send samples and silence alerts, and protected mode refuses the rest", "address", n.Address())
 	case !gate.Guarded():
 		n.log.Warn("listening beyond this machine without authentication: whoever reaches the port can read and write everything",
 			"address", n.Address())

@@ -58,7 +58,7 @@ func TestWhatANodeBelievesOfAnother(t *testing.T) {
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Init(new(fasthttp.Request), nil, nil)
-		text := strings.ReplaceAll("GET "+c.path+" HTTP/1.1\nHost: node\n"+c.headers+"\n", "\n", "\r\n")
+		text := strings.ReplaceAll("GET "+c.path+" HTTP/1.1\nHost: localhost\n"+c.headers+"\n", "\n", "\r\n")
 		if err := ctx.Request.Read(bufio.NewReader(strings.NewReader(text))); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestAFollowerPassesOnRefusalsAndDepartures(t *testing.T) {
 	large := strings.Repeat("v", 3<<20)                      // The leader refuses it unread.
 	for range 5 {
 		for _, n := range cluster.nodes {
-			text := fmt.Sprintf("PUT /kv/v1/s/k HTTP/1.1\r\nHost: varve\r\nIf-None-Match: *\r\nContent-Length: %d\r\n\r\n%s", len(large), large)
+			text := fmt.Sprintf("PUT /kv/v1/s/k HTTP/1.1\r\nHost: localhost\r\nIf-None-Match: *\r\nContent-Length: %d\r\n\r\n%s", len(large), large)
 			if status := sendRaw(t, n, text); status != 412 {
 				t.Errorf("a large value for a key that exists got %d", status)
 			}

@@ -42,7 +42,8 @@ func TestRemovedTokenLosesItsWatch(t *testing.T) {
 
 // consumerGrant returns a web configuration, and a function that gives its token "read" other scopes.
 func consumerGrant(t *testing.T) (path string, grant func(n *testNode, scopes string)) {
-	const tokens = "tokens: [{name: read, token_file: read, scopes: [%s]}, {name: admin, token_file: admin, scopes: [read, write, admin]}]\n"
+	const tokens = "tokens: [{name: read, token_file: read, scopes: [%s, keys]}, " +
+		"{name: admin, token_file: admin, scopes: [read, write, admin]}]\n"
 	path = guarded(t)
 	writeFile(t, path, fmt.Sprintf(tokens, "read"))
 	return path, func(n *testNode, scopes string) {

@@ -145,5 +145,8 @@ func (b *base) tellRegions(request *fasthttp.RequestCtx) {
 			s.Add(r.Reply)
 		}
 	}
+	if !front.MayKeys(request) {
+		delete(s.Details, region.DetailConflicts)
+	}
 	front.SucceedAPI(request, s)
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/valyala/fasthttp/pprofhandler"
 
 	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/front"
 	"github.com/varve-db/varve/server/part"
+	"github.com/varve-db/varve/web"
 )
 
 var apiPaths = []string{
@@ -21,6 +23,7 @@ var apiPaths = []string{
 var (
 	foreignProbe   = api.Route{Needs: api.Public, Runs: api.Here, Foreign: true}
 	foreignPage    = api.Route{Needs: api.Read, Runs: api.Here, Foreign: true}
+	webPage        = api.Route{Needs: api.Read, Runs: api.Here, Foreign: true, Reword: web.Refuse}
 	foreignMetrics = api.Route{Needs: api.Read, Runs: api.Here, Shared: true, Foreign: true}
 	foreignAdmin   = api.Route{Needs: api.Admin, Runs: api.Here, Shared: true, BodyBytesMax: api.Bodyless, Foreign: true}
 )
@@ -38,14 +41,14 @@ func (n *Node) ownRoutes() []api.Route {
 		foreignMetrics.On("GET", "/metrics", metricsHandler),
 		foreignPage.On("GET", "/version", n.version).ForRestricted(),
 		api.Route{Needs: api.Read, Runs: api.Here}.On("GET", "/api/v1/openapi.yaml", describe),
-		front.TenantStatus.On("GET", "/api/v1/status/access", n.tellAccess).ForRestricted(),
+		front.TenantStatus.On("GET", "/api/v1/status/access", n.tellAccess).ForLogins(),
 		front.TenantStatus.On("GET", "/api/v1/status/settings", n.tellSettings),
 		front.TenantStatus.On("GET", "/api/v1/status/health", front.AnswerAPI(n.health.report)).Accepting("timeout only"),
 		front.NodeStatus.On("GET", "/api/v1/status/cluster", n.tellCluster),
 		foreignAdmin.On("POST PUT", "/-/reload", n.lifecycle(n.reload)),
 		foreignAdmin.On("POST PUT", "/-/quit", n.lifecycle(n.quitByRequest)))
 	for _, path := range n.pages.Paths() {
-		routes = append(routes, foreignPage.On("GET", path, n.pages.Handle).ForRestricted())
+		routes = append(routes, webPage.On("GET", path, n.servePage).ForLogins())
 	}
 	if c.Web.EnablePprof {
 		routes = append(routes,
@@ -53,6 +56,16 @@ func (n *Node) ownRoutes() []api.Route {
 			foreignAdmin.On("GET POST", pprofPath+"*", pprofhandler.PprofHandler))
 	}
 	return routes
+}
+
+// servePage gives the files of the web UI to every login. A caller for whom all its requests would fail gets the reason instead.
+func (n *Node) servePage(ctx *fasthttp.RequestCtx) {
+	if who := front.CallerOf(ctx).Identity; !who.May(auth.Read) && !web.IsAsset(ctx) {
+		ctx.SetStatusCode(fasthttp.StatusForbidden)
+		web.Refuse(ctx, "the web UI needs the scope read, and "+who.Name+" has only "+who.Scopes.String())
+		return
+	}
+	n.pages.Handle(ctx)
 }
 
 // unassembled answers for routes that are not there yet.

@@ -115,6 +115,9 @@ func pack(text []byte) ([]byte, error) {
 // Paths lists the paths that Handle serves; one that ends in a star is all below it.
 func (f *Files) Paths() []string { return append([]string{"/", assets + "*"}, prometheusPaths...) }
 
+// IsAsset reports whether a request asks for a file that a page loads, and not for a page.
+func IsAsset(ctx *fasthttp.RequestCtx) bool { return bytes.HasPrefix(ctx.Path(), []byte(assets)) }
+
 // Handle sends the file at a path, or says that the browser has it.
 func (f *Files) Handle(ctx *fasthttp.RequestCtx) {
 	found, ok := f.byPath[string(ctx.Path())]

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/server"
 	"github.com/varve-db/varve/server/config"
+	"github.com/varve-db/varve/server/listener"
 )
 
 const demoHelp = `Run a server with generated data: three hours of a web shop on six hosts, a
@@ -30,7 +32,8 @@ OTLP. New samples keep arriving.
   varve demo --http.listen=127.0.0.1:8080
 
 The data is in a temporary directory, which the demo deletes when it stops. The
-demo reads none of your configuration files and no VARVE_ variable.
+demo reads none of your configuration files and no VARVE_ variable. Whoever
+reaches its address may change its data.
 `
 
 const demoWelcome = `The Varve demo is running at %[1]s
@@ -105,6 +108,8 @@ func (p *program) openDemo(ctx context.Context, directory, listen string) (*serv
 	}
 	c, err := config.Load(config.Sources{ReadFile: os.ReadFile, Args: []string{
 		"--http.listen=" + listen,
+		// Whoever lets other machines see the generated data wants them to try all pages.
+		"--web.protected-mode=" + strconv.FormatBool(listener.LocalHost(listen)),
 		"--storage.path=" + filepath.Join(directory, "data"),
 		"--alertmanager.config.file=" + routing,
 		"--config.file=" + settings,

@@ -16,13 +16,22 @@ import (
 )
 
 const passwordHelp = `Print a user's entries for the web configuration: the bcrypt hash of a password, and the
-SCRAM-SHA-256 verifier with which MongoDB's clients log in.
+SCRAM-SHA-256 verifier with which MongoDB's clients log in. The user gets all scopes:
+remove those that it does not need.
 
   varve password alice
   varve password alice --password-file=alice.txt > web.yml
 
 Without a file it prompts at the terminal, or reads the standard input.
 
+`
+
+const userEntries = `basic_auth_users:
+  %[1]q: %[2]s
+users:
+  %[1]q:
+    scopes: [read, write, admin, keys]
+    scram_sha256: %[3]s
 `
 
 // passwordInputMax bounds what is read from the standard input. bcrypt takes 72 bytes.
@@ -42,7 +51,7 @@ func (p *program) passwordCommand() *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("%w: %w", errUsage, err)
 		}
-		_, err = fmt.Fprintf(p.stdout, "basic_auth_users:\n  %[1]q: %[2]s\nusers:\n  %[1]q:\n    scram_sha256: %[3]s\n", args[0], hash, verifier)
+		_, err = fmt.Fprintf(p.stdout, userEntries, args[0], hash, verifier)
 		return err
 	})
 	cmd.Flags().StringVar(&file, "password-file", "", "file with the password in one line")

@@ -39,6 +39,24 @@ func TestPasswordPrintsAWebConfiguration(t *testing.T) {
 	}
 }
 
+func TestCheckConfigNamesTheEntriesToChange(t *testing.T) {
+	for tokens, want := range map[string][]string{
+		"[{name: a, sha256: SUM1}, {name: b, sha256: SUM2}]": {"tokens: a needs scopes", "tokens: b needs scopes"},
+		"[{name: a, sha256: SUM1, scopes: [read]}]":          {"web.yml: ok", "tokens: a lacks the scope keys"},
+	} {
+		path := filepath.Join(t.TempDir(), "web.yml")
+		if err := os.WriteFile(path, []byte("tokens: "+strings.ReplaceAll(tokens, "SUM", strings.Repeat("a", 63))), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, out, errs := call(t, nil, "check-config", "--web.config.file="+path)
+		for _, text := range want {
+			if !strings.Contains(out+errs, text) {
+				t.Errorf("%s: got %q, want %q", tokens, out+errs, text)
+			}
+		}
+	}
+}
+
 func TestPasswordRefusesWhatCannotLogIn(t *testing.T) {
 	for saved, args := range map[string][]string{
 		"\n": {"alice"}, "a\nb": {"alice"}, strings.Repeat("a", 73): {"alice"}, "a\x07": {"alice"}, "a": {"a:b"}, "b": {"alice", "secret"}, "c": nil,

@@ -194,7 +194,7 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 // TestGuests begins a large request on many connections of each port, without a login.
 func TestGuests(t *testing.T) {
 	const connections, grownMiB = 100, 64
-	n := startNode(t, "--web.config.file="+writeFile(t, "tokens: [{name: a, sha256: "+strings.Repeat("a", 64)+"}]"))
+	n := startNode(t, "--web.config.file="+writeFile(t, "tokens: [{name: a, scopes: [read], sha256: "+strings.Repeat("a", 64)+"}]"))
 	post := func(path string) string {
 		return "POST " + path + " HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2500000\r\n\r\n"
 	}

@@ -22,7 +22,7 @@ import (
 func users() string {
 	text := "tokens:\n"
 	for name, rights := range map[string]string{
-		"operator": "scopes: [read, write, admin]", "reader": "scopes: [read]", "tenant": "scopes: [read], tenants: [other]",
+		"operator": "scopes: [read, write, admin]", "reader": "scopes: [read, keys]", "tenant": "scopes: [read], tenants: [other]",
 	} {
 		text += fmt.Sprintf("  - {name: %s, sha256: %x, %s}\n", name, sha256.Sum256([]byte(name+"-secret-of-enough-length")), rights)
 	}

@@ -65,6 +65,9 @@ var eagerFlags = []string{"--storage.scrub-interval=5s", "--storage.scrub-rate=0
 func (s *storm) flags(n *node) []string {
 	args := []string{"--self-scrape.interval=0s", "--web.enable-admin-api=true", "--storage.memory=512MiB", "--storage.disk-reserve=128MiB"}
 	args = append(args, n.addressFlags()...)
+	if n.network != nil && n.Knows("--web.protected-mode") { // The test's clients come from another address.
+		args = append(args, "--web.protected-mode=false")
+	}
 	if n.plain {
 		return args
 	}

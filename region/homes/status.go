@@ -103,7 +103,7 @@ func (s *Service) Report(ctx context.Context, status *region.Status) {
 	defer c.mu.Unlock()
 	for _, one := range slices.Backward(c.recent) {
 		if st := all[one.Keyspace]; st != nil && st.holds(st.Sites.RuleFor([]byte(one.Key)).Prefix) {
-			status.Details["conflicts"] = append(status.Details["conflicts"], one)
+			status.Details[region.DetailConflicts] = append(status.Details[region.DetailConflicts], one)
 		}
 	}
 }

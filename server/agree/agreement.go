@@ -112,6 +112,7 @@ func (a *Agreement) publishLocked() {
 	a.sharded = a.o.Sharded()
 	values := maps.Clone(a.compared)
 	values["users and tokens"] = config.Digest(gate.Digest())
+	values["scope keys"] = config.Digest(strings.Join(gate.WithoutKeys(), "\n"))
 	values["TLS"] = fmt.Sprint(gate.TLS() != nil)
 	if a.sharded {
 		values["names of rule files"] = a.own.RuleFileNames()

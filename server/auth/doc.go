@@ -8,6 +8,6 @@
 // atomically, and a file that cannot be read leaves what was in force.
 // Invariant: without an Identity nothing but Public is allowed, and secrets are
 // only kept as hashes.
-// Read gate.go first, then file.go, restriction.go, password.go, scram.go and certificate.go.
+// Read gate.go first, then file.go, outline.go, restriction.go, password.go, scram.go and certificate.go.
 // For JWTs read jwt.go, role.go and rolefit.go.
 package auth

@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +34,8 @@ type webFile struct {
 	Certificates []certificateEntry `yaml:"client_certificates"`
 	JWT          []issuerEntry      `yaml:"jwt"`
 
-	gone map[string]powers // of callers that former versions of the file had
+	blank bool              // it says nothing
+	gone  map[string]powers // of callers that former versions of the file had
 }
 
 type httpSection struct {
@@ -55,7 +58,7 @@ func (r rateSection) limiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(r.Interval), r.Burst)
 }
 
-// powers are the scopes, tenants and series of a user or token; what is left out means all.
+// powers are the scopes, tenants and series of a user or token. Tenants and series that are left out mean all.
 type powers struct {
 	Scopes  []string `yaml:"scopes"`
 	Tenants []string `yaml:"tenants"`
@@ -89,7 +92,7 @@ var headersAllowed = map[string]bool{
 	"X-Xss-Protection": true, "Content-Security-Policy": true, "Cache-Control": true,
 }
 
-// parse reads a web configuration, strictly.
+// parse reads a web configuration, strictly. If it can be decoded, it is returned beside the faults of all its entries.
 func parse(path string, content []byte) (*webFile, error) {
 	f := &webFile{}
 	decoder := yaml.NewDecoder(bytes.NewReader(content))
@@ -101,10 +104,12 @@ func parse(path string, content []byte) (*webFile, error) {
 		text := strings.NewReplacer("yaml: ", "", "unmarshal errors:\n  ", "", " in type auth.webFile", "", " in type auth.", " in ").Replace(err.Error())
 		return nil, fmt.Errorf("%s: %s", path, text)
 	}
-	if err := f.check(); err != nil {
+	keys, err := readOutline(content)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return f, nil
+	f.blank = keys.blank()
+	return f, errors.Join(f.check(), keys.check(f))
 }
 
 // files are those that the configuration names.
@@ -130,12 +135,13 @@ func (f *webFile) check() error {
 	if f.entries() > entriesMax {
 		errs = append(errs, fmt.Errorf("%d users and tokens, the limit is %d", f.entries(), entriesMax))
 	}
-	for name, hash := range f.Hashes {
-		if _, err := bcrypt.Cost([]byte(hash)); err != nil || name == "" || strings.Contains(name, ":") {
+	for _, name := range slices.Sorted(maps.Keys(f.Hashes)) {
+		if _, err := bcrypt.Cost([]byte(f.Hashes[name])); err != nil || name == "" || strings.Contains(name, ":") {
 			errs = append(errs, fmt.Errorf("basic_auth_users: user %q needs a name without a colon and a bcrypt hash, as htpasswd -nBC 10 makes it", name))
 		}
 	}
-	for name, p := range f.Users {
+	for _, name := range slices.Sorted(maps.Keys(f.Users)) {
+		p := f.Users[name]
 		errs = append(errs, p.check("users: "+name))
 		if _, ok := parseVerifier(p.SCRAM); !ok && p.SCRAM != "" {
 			errs = append(errs, fmt.Errorf("users: %s: scram_sha256 needs a verifier of at least %d iterations, as varve password prints it", name, scramIterationsMin))
@@ -177,10 +183,10 @@ func canonical(name string) string {
 	return strings.Join(parts, "-")
 }
 
-// check refuses lists that say nothing: left out, they would mean all.
+// check refuses wrong values, and lists that say nothing.
 func (p powers) check(whose string) error {
 	if p.Scopes != nil && len(p.Scopes) == 0 || p.Tenants != nil && len(p.Tenants) == 0 {
-		return fmt.Errorf("%s: an empty list of scopes or tenants: leave it out for all of them", whose)
+		return fmt.Errorf("%s: an empty list of scopes or tenants: name at least one", whose)
 	}
 	if _, _, err := p.grant(); err != nil {
 		return fmt.Errorf("%s: %w", whose, err)

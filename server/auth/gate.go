@@ -21,6 +21,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/server/auth/issuer"
 )
 
 // The ways in which credentials fail.
@@ -50,6 +51,8 @@ type Options struct {
 	Now func() time.Time
 	// Changed is called after another configuration has come into force; it may be nil.
 	Changed func()
+	// AsPrometheus takes what Prometheus takes: an empty file, as its Operator writes one, and further YAML documents.
+	AsPrometheus bool
 }
 
 // Gate tells who calls.
@@ -58,6 +61,7 @@ type Gate struct {
 	log       *slog.Logger
 	now       func() time.Time
 	changed   func()
+	lenient   bool // Options.AsPrometheus
 	passwords *passwords
 	current   atomic.Pointer[state]
 	failure   atomic.Bool // of the last reading
@@ -107,7 +111,7 @@ func Open(path string, o Options) (*Gate, error) {
 	if o.Changed == nil {
 		o.Changed = func() {}
 	}
-	g := &Gate{path: path, log: o.Log, now: o.Now, changed: o.Changed, passwords: newPasswords(o.Now)}
+	g := &Gate{path: path, log: o.Log, now: o.Now, changed: o.Changed, lenient: o.AsPrometheus, passwords: newPasswords(o.Now)}
 	g.current.Store(&state{})
 	if path == "" {
 		return g, nil
@@ -140,7 +144,7 @@ func (g *Gate) Err() error {
 
 func (g *Gate) reloadLocked() error {
 	before := g.current.Load()
-	next, stamps, err := read(g.path)
+	next, stamps, err := g.read()
 	g.stamps = stamps // until one of them changes there is no use in trying again
 	if err == nil {
 		err = g.addProviders(next, before, filepath.Dir(g.path))
@@ -169,9 +173,10 @@ func (g *Gate) reloadLocked() error {
 	return nil
 }
 
-// read reads the configuration in path. The stamps are those of all files that it
+// read reads the configuration. The stamps are those of all files that it
 // names, from before they were read, and are there also when one of them is wrong.
-func read(path string) (s *state, stamps map[string]stamp, err error) {
+func (g *Gate) read() (s *state, stamps map[string]stamp, err error) {
+	path := g.path
 	stamps = stampsOf([]string{path})
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -181,8 +186,11 @@ func read(path string) (s *state, stamps map[string]stamp, err error) {
 		return nil, stamps, fmt.Errorf("%s: %w", path, err)
 	}
 	f, err := parse(path, content)
-	if err != nil {
+	if f == nil {
 		return nil, stamps, err
+	}
+	if err = errors.Join(err, g.checkWhole(f, content)); err != nil {
+		return nil, stamps, fmt.Errorf("%s: %w", path, err)
 	}
 	dir := filepath.Dir(path)
 	maps.Copy(stamps, stampsOf(f.files(dir)))
@@ -191,6 +199,21 @@ func read(path string) (s *state, stamps map[string]stamp, err error) {
 	}
 	s.open = string(bytes.TrimSpace(content)) == openToAll
 	return s, stamps, nil
+}
+
+// checkWhole refuses a file that says nothing, or of which a part would not be read.
+func (g *Gate) checkWhole(f *webFile, content []byte) error {
+	ignored := intake.IgnoredYAML(content)
+	switch {
+	case g.lenient && ignored != nil:
+		g.log.Warn("a part of the web configuration is not read", "file", g.path, "reason", ignored)
+		return nil
+	case g.lenient:
+		return nil
+	case ignored == nil && f.blank:
+		return errOpen
+	}
+	return ignored
 }
 
 // state reads the files that f names.
@@ -278,10 +301,10 @@ func (g *Gate) settledLocked(seen map[string]stamp) bool {
 }
 
 // Guarded reports whether callers have to show who they are, by credentials or
-// by a client certificate.
+// by a client certificate. Only one type of client_auth_type both demands and verifies a certificate.
 func (g *Gate) Guarded() bool {
 	s := g.current.Load()
-	return s.closed() || s.tls != nil && s.tls.ClientAuth >= tls.RequireAnyClientCert
+	return s.closed() || s.tls != nil && s.tls.ClientAuth == tls.RequireAndVerifyClientCert
 }
 
 func (s *state) closed() bool { return s.file != nil && s.file.closed() }
@@ -330,15 +353,32 @@ func (g *Gate) identify(s *state, authorization []byte, from netip.Addr, admitte
 			return who, nil
 		}
 		if bytes.EqualFold(scheme, []byte("token")) && bytes.ContainsRune(rest, ':') { // InfluxDB 1.8 takes a name and a password so.
-			return g.basic(s, rest, from)
+			return g.passwordOrToken(s, rest, from, admitted)
 		}
 		return s.identifyJWT(rest, admitted)
 	case "basic":
 		if plain, err := base64.StdEncoding.DecodeString(string(rest)); err == nil {
-			return g.basic(s, plain, from)
+			return g.passwordOrToken(s, plain, from, admitted)
 		}
 	}
 	return nobody, ErrWrong
+}
+
+// passwordOrToken takes a token in place of the password, since a browser asks only for a name and a password.
+// The token's holder seldom knows its name, so any name does, except that of a user.
+func (g *Gate) passwordOrToken(s *state, plain []byte, from netip.Addr, admitted bool) (*Identity, error) {
+	name, secret, _ := bytes.Cut(plain, []byte(":"))
+	secret = bytes.TrimSpace(secret) // A token is pasted, and has no spaces at its ends.
+	_, isUser := s.hashes[string(name)]
+	if who := s.tokens[sha256.Sum256(secret)]; who != nil && (!isUser || who.Name == string(name)) {
+		return who, nil
+	}
+	if !isUser && len(s.providers) > 0 {
+		if _, err := issuer.Parse(string(secret)); err == nil {
+			return s.identifyJWT(secret, admitted)
+		}
+	}
+	return g.basic(s, plain, from)
 }
 
 // basic checks a name and a password, which have a colon between them.
@@ -364,7 +404,7 @@ func (g *Gate) basic(s *state, plain []byte, from netip.Addr) (*Identity, error)
 func (g *Gate) Challenges() []string {
 	s := g.current.Load()
 	var list []string
-	if len(s.hashes) > 0 {
+	if len(s.hashes)+len(s.tokens)+len(s.providers) > 0 {
 		list = append(list, `Basic realm="varve", charset="UTF-8"`)
 	}
 	if len(s.tokens) > 0 || len(s.providers) > 0 {

@@ -71,10 +71,11 @@ basic_auth_users:
   alice: %s
   bob: %s
 users:
+  alice: {scopes: [read, write, admin]}
   bob: {scopes: [read], tenants: [team-b, team-c]}
 tokens:
   - {name: agent, token_file: agent.token, scopes: [write], tenants: [team-a]}
-  - {name: operator, sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08}
+  - {name: operator, sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08, scopes: [read, write, admin]}
 `, hashOf(t, "wonder"), hashOf(t, "builder")), "agent.token", " "+token+"\n")
 	cases := []struct {
 		header, name string
@@ -83,19 +84,22 @@ tokens:
 		err          error
 	}{
 		{"", "", 0, 0, ErrMissing},
-		{basic("alice", "wonder"), "alice", Read | Write | Admin, 0, nil},
-		{strings.Replace(basic("alice", "wonder"), "Basic", "bAsIc", 1), "alice", Read | Write | Admin, 0, nil},
+		{basic("alice", "wonder"), "alice", all, 0, nil},
+		{strings.Replace(basic("alice", "wonder"), "Basic", "bAsIc", 1), "alice", all, 0, nil},
 		{basic("alice", "builder"), "", 0, 0, ErrWrong},
 		{basic("alice", ""), "", 0, 0, ErrWrong},
 		{basic("nobody", "wonder"), "", 0, 0, ErrWrong},
 		{basic("bob", "builder"), "bob", Read, 2, nil},
-		{"Token alice:wonder", "alice", Read | Write | Admin, 0, nil},
+		{"Token alice:wonder", "alice", all, 0, nil},
 		{"Token alice:builder", "", 0, 0, ErrWrong},
 		{"Bearer alice:wonder", "", 0, 0, ErrWrong},
 		{"Basic ?", "", 0, 0, ErrWrong},
 		{"Bearer " + token, "agent", Write, 1, nil},
 		{"Token " + token, "agent", Write, 1, nil},
-		{"Bearer test", "operator", Read | Write | Admin, 0, nil},
+		{"Bearer test", "operator", all, 0, nil},
+		{basic("", token), "agent", Write, 1, nil},
+		{basic("any name", token+" "), "agent", Write, 1, nil},
+		{basic("alice", token), "", 0, 0, ErrWrong},
 		{"Bearer " + token + "x", "", 0, 0, ErrWrong},
 		{"Bearer", "", 0, 0, ErrWrong},
 		{"Digest x", "", 0, 0, ErrWrong},
@@ -227,7 +231,7 @@ func TestKeysOfPairsDiffer(t *testing.T) {
 
 func TestChangedFilesAreReadAgain(t *testing.T) {
 	c := newClock()
-	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token}]", "agent.token", token)
+	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token, scopes: [read]}]", "agent.token", token)
 	g, err := Open(path, Options{Now: c.now})
 	if err != nil {
 		t.Fatal(err)
@@ -262,7 +266,7 @@ func TestChangedFilesAreReadAgain(t *testing.T) {
 	if err := g.Reload(); err == nil || !strings.Contains(err.Error(), "field nam not found") {
 		t.Errorf("reload of a broken file: %v", err)
 	}
-	write("web.yml", "tokens: [{name: a-new-name, token_file: agent.token}]")
+	write("web.yml", "tokens: [{name: a-new-name, token_file: agent.token, scopes: [read]}]")
 	c.advance(lookEvery)
 	if who(renewed) != "a-new-name" || g.Err() != nil {
 		t.Error("a mended file is not in force")
@@ -284,12 +288,12 @@ func TestMistakesAreNamed(t *testing.T) {
 		{"no tenants", "tokens: [{name: a, token_file: web.yml, tenants: []}]", "tokens: a: an empty list"},
 		{"no tenant's name", "tokens: [{name: a, token_file: web.yml, tenants: [a/b]}]", "has the byte '/' in it"},
 		{"nameless token", "tokens: [{sha256: aa}]", "empty or used twice"},
-		{"twice", "tokens: [{name: a, sha256: aa}, {name: a, sha256: bb}]", "empty or used twice"},
+		{"twice", "tokens: [{name: a, sha256: aa, scopes: [read]}, {name: a, sha256: bb}]", "empty or used twice"},
 		{"without secret", "tokens: [{name: a}]", "needs one of token_file and sha256"},
 		{"both", "tokens: [{name: a, sha256: aa, token_file: b}]", "needs one of token_file and sha256"},
-		{"short digest", "tokens: [{name: a, sha256: aa}]", "64 hexadecimal digits"},
-		{"missing file", "tokens: [{name: a, token_file: no.such}]", "no.such"},
-		{"short token", "tokens: [{name: a, token_file: web.yml}]", "ok"},
+		{"short digest", "tokens: [{name: a, sha256: aa, scopes: [read]}]", "64 hexadecimal digits"},
+		{"missing file", "tokens: [{name: a, token_file: no.such, scopes: [read]}]", "no.such"},
+		{"short token", "tokens: [{name: a, token_file: web.yml, scopes: [read]}]", "ok"},
 		{"header", "http_server_config: {headers: {Set-Cookie: x}}", "cannot be set"},
 		{"no key", "tls_server_config: {cert_file: a}", "needs cert_file and key_file"},
 		{"no certificate", "tls_server_config: {cert_file: a, key_file: b}", "load certificate"},
@@ -304,10 +308,10 @@ func TestMistakesAreNamed(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
 	}
-	if _, err := Open(folder(t, "web.yml", "tokens: [{name: a, token_file: t}]", "t", "short"), Options{}); err == nil || !strings.Contains(err.Error(), "the token has 5 bytes") {
+	if _, err := Open(folder(t, "web.yml", "tokens: [{name: a, token_file: t, scopes: [read]}]", "t", "short"), Options{}); err == nil || !strings.Contains(err.Error(), "the token has 5 bytes") {
 		t.Errorf("short token: %v", err)
 	}
-	if _, err := Open(folder(t, "web.yml", "tokens: [{name: a, token_file: t}, {name: b, token_file: t}]", "t", token), Options{}); err == nil || !strings.Contains(err.Error(), "a and b are the same token") {
+	if _, err := Open(folder(t, "web.yml", "tokens: [{name: a, token_file: t, scopes: [read]}, {name: b, token_file: t, scopes: [read]}]", "t", token), Options{}); err == nil || !strings.Contains(err.Error(), "a and b are the same token") {
 		t.Errorf("same token: %v", err)
 	}
 }
@@ -354,7 +358,7 @@ func BenchmarkIdentifyPassword(b *testing.B) {
 // TestFilesThatComeLater changes a configuration before the files that it names are there.
 func TestFilesThatComeLater(t *testing.T) {
 	c := newClock()
-	path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token}]", "a.token", token)
+	path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token, scopes: [read]}]", "a.token", token)
 	g, err := Open(path, Options{Now: c.now})
 	if err != nil {
 		t.Fatal(err)
@@ -372,7 +376,7 @@ func TestFilesThatComeLater(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", what, err, want)
 		}
 	}
-	write("web.yml", "tokens: [{name: b, token_file: b.token}]")
+	write("web.yml", "tokens: [{name: b, token_file: b.token, scopes: [read]}]")
 	want("without the new file", token, nil)
 	write("b.token", "another "+token)
 	want("the new token", "another "+token, nil)
@@ -383,7 +387,7 @@ func TestFilesThatComeLater(t *testing.T) {
 // cut it and not yet written it.
 func TestEmptyFileOpensNothing(t *testing.T) {
 	c := newClock()
-	path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token}]", "a.token", token)
+	path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token, scopes: [read]}]", "a.token", token)
 	g, err := Open(path, Options{Now: c.now})
 	if err != nil {
 		t.Fatal(err)
@@ -399,7 +403,7 @@ func TestEmptyFileOpensNothing(t *testing.T) {
 
 func TestChangedFilesAreReadAfterTheClockStepsBack(t *testing.T) {
 	c := newClock()
-	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token}]", "agent.token", token)
+	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token, scopes: [read]}]", "agent.token", token)
 	g, err := Open(path, Options{Now: c.now})
 	if err != nil {
 		t.Fatal(err)

@@ -101,7 +101,8 @@ func (g *Gate) openProvider(e issuerEntry, dir string) (_ *provider, err error) 
 func (p *provider) describe() string {
 	var roles [][]string
 	for _, r := range p.roles {
-		roles = append(roles, r.statements)
+		isKeys := func(statement string) bool { return statement == "scopes keys" } // See Gate.Digest.
+		roles = append(roles, slices.DeleteFunc(slices.Clone(r.statements), isKeys))
 	}
 	if p.unite { // Without it, the text equals that of a node which lacks the setting.
 		roles = append(roles, []string{"unite_roles"})

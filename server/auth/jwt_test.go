@@ -69,7 +69,7 @@ func TestRoles(t *testing.T) {
   - {scopes: [read], match: ['{team="${/groups}"}', '{team="shared"}']}
   - {scopes: [write], match: all, labels: {site: "s-${/sites/0}"}}`)
 	for want, claims := range map[string]claimSet{
-		`read, admin []`:                   {"groups": []string{"a", "sre"}, "verified": true},
+		`read, admin, keys []`:             {"groups": []string{"a", "sre"}, "verified": true},
 		`read [] {team=~"shared|sre"} {}`:  {"groups": "sre", "verified": false},
 		`read [] {team=~"a|b|shared"} {}`:  {"groups": []any{"b", "", nil, "a", []string{"c"}}},
 		`read, write [] {ns="a"} {ns="a"}`: {"kubernetes.io": claimSet{"namespace": "a"}, "groups": "b"},
@@ -219,8 +219,11 @@ func TestWrongIssuersAndRoles(t *testing.T) {
 
 func TestAnIssuerAloneClosesTheGate(t *testing.T) {
 	g := trust(t, everybodyReads)
-	if _, err := g.Identify(nil, here); !errors.Is(err, ErrMissing) || !g.Guarded() || len(g.Challenges()) != 1 {
+	if _, err := g.Identify(nil, here); !errors.Is(err, ErrMissing) || !g.Guarded() || len(g.Challenges()) != 2 {
 		t.Errorf("%v, %q", err, g.Challenges())
+	}
+	if who, err := g.Identify([]byte(basic("", g.issuer.Token(nil))), here); err != nil || who.Scopes != Read {
+		t.Errorf("a JWT in a browser's prompt: %+v, %v", who, err)
 	}
 	if _, err := g.Login(defaultUser, g.issuer.Token(nil), here); !errors.Is(err, ErrWrong) {
 		t.Errorf("a port for keys: %v", err)
@@ -228,7 +231,7 @@ func TestAnIssuerAloneClosesTheGate(t *testing.T) {
 }
 
 func TestTheIDTokenIsTriedLast(t *testing.T) {
-	g := trust(t, fmt.Sprintf("[{when: {/groups: a}, scopes: [read], match: all}]\ntokens: [{name: static, sha256: %x}]", sha256.Sum256([]byte(token))))
+	g := trust(t, fmt.Sprintf("[{when: {/groups: a}, scopes: [read], match: all}]\ntokens: [{name: static, sha256: %x, scopes: [read]}]", sha256.Sum256([]byte(token))))
 	id := []byte(g.issuer.Token(claimSet{"sub": "id", "groups": "a"}))
 	for _, c := range [][2]string{
 		{"opaque", "jwt:id"}, {g.issuer.Token(nil), "jwt:id"}, {g.issuer.Token(claimSet{"aud": "account", "groups": "a"}), "jwt:id"},

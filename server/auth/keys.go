@@ -14,8 +14,11 @@ var ErrTenant = errors.New("the user is bound to another tenant than " + tenant.
 // ErrRestricted means that a user is held to some series. Keys have no labels by which it could be held.
 var ErrRestricted = errors.New("the user is restricted by match or labels, so keys and documents are closed to it")
 
+// ErrNoKeys means that the scopes of a user cover only metrics, rules and alerts.
+var ErrNoKeys = errors.New("the user lacks the scope keys, which keys, documents and topics need: add it in web.config.file")
+
 // ForKeys takes the result of a login and refuses users who may not name the default tenant.
-// That tenant owns all key-value data. It also refuses restricted users.
+// That tenant owns all key-value data. It also refuses restricted users, and those without the scope Keys.
 func ForKeys(who *Identity, err error) (*Identity, error) {
 	if err != nil {
 		return nil, err
@@ -25,6 +28,9 @@ func ForKeys(who *Identity, err error) (*Identity, error) {
 	}
 	if who.Restriction != nil {
 		return nil, ErrRestricted
+	}
+	if !who.May(Keys) {
+		return nil, ErrNoKeys
 	}
 	return who, nil
 }

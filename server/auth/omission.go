@@ -76,8 +76,9 @@ func (p powers) stated() bool {
 
 func (p powers) omission(before powers, whose string) error {
 	var errs []error
+	// A file that is cut before its section users looks like Prometheus's, and a restricted caller needs no scopes.
 	if before.Scopes != nil && p.Scopes == nil {
-		errs = append(errs, fmt.Errorf("%s: there were scopes, and without them everything is allowed: write scopes: [read, write, admin] if that is meant", whose))
+		errs = append(errs, fmt.Errorf("%s: there were scopes, and without them more is allowed: name the scopes that are meant", whose))
 	}
 	if before.Tenants != nil && p.Tenants == nil {
 		errs = append(errs, fmt.Errorf("%s: there were tenants, and without them all are allowed: restart if that is meant", whose))

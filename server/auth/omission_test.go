@@ -20,6 +20,7 @@ basic_auth_users:
   operator: %s
   reader: %s
 users:
+  operator: {scopes: [read, write, admin]}
   reader: {scopes: [read]}
 tokens:
   - name: agent
@@ -66,7 +67,7 @@ tokens:
 func TestWhatLiftsARestriction(t *testing.T) {
 	certificate, key := selfSigned(t)
 	hash := hashOf(t, "wonder")
-	users, agent := "basic_auth_users: {alice: "+hash+"}\n", "tokens: [{name: agent, token_file: agent.token"
+	users, agent := "basic_auth_users: {alice: "+hash+"}\n", "tokens: [{name: agent, scopes: [read], token_file: agent.token"
 	pair := "tls_server_config:\n  cert_file: tls.crt\n  key_file: tls.key\n"
 	clients := pair + "  client_ca_file: tls.crt\n  client_auth_type: RequireAndVerifyClientCert\n"
 	for _, c := range []struct{ name, before, after, refused string }{
@@ -74,11 +75,11 @@ func TestWhatLiftsARestriction(t *testing.T) {
 		{"nothing", users, "", "names neither users nor tokens"},
 		{"a comment", users, "# {}\n", "names neither users nor tokens"},
 		{"headers alone", agent + "}]", "http_server_config: {headers: {X-Frame-Options: DENY}}", "names neither users nor tokens"},
-		{"nothing was closed", "{}", "# nobody\n", ""},
+		{"nothing was closed", "{}", "basic_auth_users: {}\n", ""},
 		{"another kind of credentials", users, agent + "}]", ""},
 		{"no scopes", users + "users: {alice: {scopes: [read]}}", users, "users: alice: there were scopes"},
 		{"all scopes", users + "users: {alice: {scopes: [read]}}", users + "users: {alice: {scopes: [read, write, admin]}}", ""},
-		{"no tenants", agent + ", scopes: [read], tenants: [a]}]", agent + ", scopes: [read]}]", "tokens: agent: there were tenants"},
+		{"no tenants", agent + ", tenants: [a]}]", agent + "}]", "tokens: agent: there were tenants"},
 		{"another tenant", agent + ", tenants: [a]}]", agent + ", tenants: [b]}]", ""},
 		{"no match", agent + ", labels: {team: a}, match: [up]}]", agent + ", labels: {team: a}}]", "tokens: agent: there was match"},
 		{"all series", agent + ", match: [up]}]", agent + ", match: all}]", ""},
@@ -112,7 +113,7 @@ func TestWhatLiftsARestriction(t *testing.T) {
 func TestFilesAreReadWhenTheyAreWritten(t *testing.T) {
 	for name, ahead := range map[string]time.Duration{"same clock": 0, "the disk's clock is ahead": time.Hour} {
 		c := newClock()
-		path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token}]", "a.token", token, "b.token", "another "+token)
+		path := folder(t, "web.yml", "tokens: [{name: a, token_file: a.token, scopes: [read]}]", "a.token", token, "b.token", "another "+token)
 		g, err := Open(path, Options{Now: c.now})
 		if err != nil {
 			t.Fatal(err)
@@ -130,11 +131,11 @@ func TestFilesAreReadWhenTheyAreWritten(t *testing.T) {
 			_, err := g.Identify([]byte("Bearer another "+token), here)
 			return err == nil
 		}
-		write("tokens: [{name: a, token_file: a.token}, {name: b, token_file: b.token}]")
+		write("tokens: [{name: a, token_file: a.token, scopes: [read]}, {name: b, token_file: b.token, scopes: [read]}]")
 		if known() {
-			t.Errorf("%s: a token counts while its scopes may be missing", name)
+			t.Errorf("%s: a token counts while its tenants may be missing", name)
 		}
-		write("tokens: [{name: a, token_file: a.token}, {name: b, token_file: b.token, scopes: [read]}]")
+		write("tokens: [{name: a, token_file: a.token, scopes: [read]}, {name: b, token_file: b.token, scopes: [read], tenants: [a]}]")
 		if known() {
 			t.Errorf("%s: a file counts that has changed between two looks", name)
 		}

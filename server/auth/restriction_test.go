@@ -22,7 +22,7 @@ func describeGrant(who *Identity) string {
 func TestWhatMatchAndLabelsGrant(t *testing.T) {
 	digests := map[string]string{}
 	for keys, want := range map[string]string{
-		`match: all`:                            `read, write, admin`,
+		`match: all, scopes: [read, keys]`:      `read, keys`,
 		`labels: {team: a, floor: 2}`:           `read, write | {floor="2",team="a"} | {floor="2", team="a"}`,
 		`labels: {team: a}, scopes: [write]`:    `write | {team="a"} | {team="a"}`,
 		`labels: {team: a}, match: all`:         `read, write |  | {team="a"}`,
@@ -84,7 +84,7 @@ func TestUsersShareARestrictionByAnAnchor(t *testing.T) {
 }
 
 func TestACutFileKeepsTheRestriction(t *testing.T) {
-	const start = "tokens:\n- {name: other, token_file: other.token}\n"
+	const start = "tokens:\n- {name: other, token_file: other.token, scopes: [read]}\n"
 	const forced, match = "  labels:\n    team: a\n    site: b\n", "  match:\n  - '{job=\"c\"}'\n"
 	for _, keys := range []string{forced, match, forced + match, match + forced} {
 		text := start + "- name: a\n  token_file: a.token\n" + keys

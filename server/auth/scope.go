@@ -17,19 +17,21 @@ const (
 	Public Scope = 1 << iota
 	// Read asks: queries, series, federation, the node's own metrics.
 	Read
-	// Write stores: every door for samples, and changes of keyspaces.
+	// Write stores: every door for samples, and changes of rules and dashboards.
 	Write
 	// Admin operates the node: flushes, snapshots, reloads, profiles.
 	Admin
+	// Keys extends Read and Write to keys, documents and topics. Admin includes it, since a snapshot has all keys.
+	Keys
 )
 
-// all is what a user has whose entry names no scopes.
-const all = Read | Write | Admin
+// all is what a user has in a file of Prometheus, which names no scopes.
+const all = Read | Write | Admin | Keys
 
 var scopeNames = []struct {
 	scope Scope
 	name  string
-}{{Public, "public"}, {Read, "read"}, {Write, "write"}, {Admin, "admin"}}
+}{{Public, "public"}, {Read, "read"}, {Write, "write"}, {Admin, "admin"}, {Keys, "keys"}}
 
 // String returns the scopes' names.
 func (s Scope) String() string {
@@ -58,9 +60,11 @@ func parseScopes(names []string) (Scope, error) {
 		case "write":
 			s |= Write
 		case "admin":
-			s |= Admin
+			s |= Admin | Keys
+		case "keys":
+			s |= Keys
 		default:
-			return 0, fmt.Errorf("scope %q is none of read, write, admin", name)
+			return 0, fmt.Errorf("scope %q is none of read, write, admin, keys", name)
 		}
 	}
 	return s, nil

@@ -16,7 +16,8 @@ const pencil = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo
 
 func scramFile(t *testing.T, verifier, scopes string) string {
 	hash := hashOf(t, "pencil")
-	return fmt.Sprintf("basic_auth_users: {user: %s, plain: %s}\nusers:\n  user: {scopes: [%s], scram_sha256: '%s'}\n", hash, hash, scopes, verifier)
+	const text = "basic_auth_users: {user: %s, plain: %s}\nusers:\n  plain: {scopes: [read]}\n  user: {scopes: [%s], scram_sha256: '%s'}\n"
+	return fmt.Sprintf(text, hash, hash, scopes, verifier)
 }
 
 // prover returns a function that logs in. It derives its keys once.

@@ -27,7 +27,7 @@ func TestDefaultsAreValidAndAsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	if c.Storage.Path != "./data" || c.HTTP.Listen != "127.0.0.1:7480" || c.Retention.Time != 90*24*time.Hour ||
-		c.Storage.Sync.Interval != 0 || !c.Storage.Memory.Auto || c.Query.SamplesMax != 0 || c.Web.CORSOrigin != ".*" ||
+		c.Storage.Sync.Interval != 0 || !c.Storage.Memory.Auto || c.Query.SamplesMax != 0 || c.Web.CORSOrigin != "" ||
 		c.Web.EnableAdminAPI || c.Web.EnableLifecycle || c.Web.EnablePprof || c.SelfScrape.Interval != 15*time.Second {
 		t.Errorf("defaults changed: %v", c.Values())
 	}

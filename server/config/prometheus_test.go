@@ -23,7 +23,7 @@ func TestPrometheusFlagsAndFile(t *testing.T) {
 	const tenDays = "--storage.tsdb.retention.time=10d "
 	retention := func(fields string) string { return "storage:\n  tsdb:\n    retention: {" + fields + "}\n" }
 	for _, c := range []struct{ line, file, env, want, omitted string }{
-		{want: "retention.time=15d http.listen=:9090 rules.enable-api=false storage.path=" + filepath.Join("data", "varve")},
+		{want: "retention.time=15d http.listen=:9090 web.cors-origin=.* rules.enable-api=false storage.path=" + filepath.Join("data", "varve")},
 		{line: tenDays, want: "retention.time=10d retention.size=0"},
 		{line: "--storage.tsdb.retention.size 5GB", want: "retention.time=0s retention.size=5GiB"},
 		{file: retention("time: 2d"), want: "retention.time=2d"},

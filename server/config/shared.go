@@ -28,7 +28,7 @@ var sharedNames = []string{
 // turned on at one node for a while.
 var localNames = []string{
 	FileSetting, "storage.path", "storage.memory", "storage.memory-limit", "storage.disk-reserve", "http.listen", ReadOnlySetting,
-	"web.config.file", "web.external-url", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
+	"web.config.file", "web.external-url", "web.cors-origin", "web.enable-admin-api", "web.enable-pprof", "web.enable-lifecycle",
 	"alertmanager.config.file", "etcd.advertise-url", "redis.cluster-advertise", "redis.socket-access", "log.level", "log.format",
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",
 	autoReloadSetting, autoReloadIntervalSetting, "forward.max-queue-bytes", "cluster.spare", "cluster.zone", "cluster.shard",

@@ -15,6 +15,7 @@ type Web struct {
 	EnableAdminAPI  bool
 	EnablePprof     bool
 	EnableLifecycle bool
+	ProtectedMode   bool
 	ConfigFile      string // users, tokens and TLS
 }
 
@@ -22,11 +23,13 @@ func (w *Web) settings() []Setting {
 	return []Setting{
 		{Name: "web.config.file", Default: "", Help: "YAML file with TLS, users and tokens, in the format of Prometheus's web configuration. It is read again when it changes, and at a reload.",
 			value: textValue{&w.ConfigFile}},
+		{Name: "web.protected-mode", Default: "true", Help: "While the web configuration requires no credentials, let other machines only read metrics, send samples and use the Alertmanager's API.",
+			value: boolValue{&w.ProtectedMode}},
 		{Name: "web.route-prefix", Default: "", Help: "Path under which everything is served as well, for reverse proxies. The root and /prometheus always work.",
 			value: textValue{&w.RoutePrefix}},
 		{Name: "web.external-url", Default: "", Help: "URL at which browsers reach this node, for the links in alerts and notifications. Empty: made of http.listen, or the machine's name, and web.route-prefix.",
 			value: textValue{&w.ExternalURL}},
-		{Name: "web.cors-origin", Default: ".*", Help: "Regular expression of the origins whose pages may read the query API; it is anchored.",
+		{Name: "web.cors-origin", Default: "", Help: "Regular expression of the origins whose pages may read the query API; it is anchored. Empty: no other site may.",
 			value: textValue{&w.CORSOrigin}},
 		{Name: "web.enable-admin-api", Default: "false", Help: "Allow snapshots, flushes, deleting series, cancelling queries, removing nodes and applying cluster settings.",
 			value: boolValue{&w.EnableAdminAPI}},

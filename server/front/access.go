@@ -33,19 +33,20 @@ const thanosTenantHeader = "THANOS-TENANT"
 // Access finds out who sends a request, and for which tenant, before its handler
 // runs.
 type Access struct {
-	Gate    *auth.Gate
-	log     *slog.Logger
-	denied  *prometheus.CounterVec
-	Refused *RefusedSenders
+	Gate       *auth.Gate
+	protection Protection
+	log        *slog.Logger
+	denied     *prometheus.CounterVec
+	Refused    *RefusedSenders
 	// Tenants is nil while the store is not open.
 	Tenants atomic.Pointer[tenant.Registry]
 }
 
 // NewAccess returns an Access that knows no tenants yet.
-func NewAccess(gate *auth.Gate, log *slog.Logger, now func() time.Time, r prometheus.Registerer) *Access {
+func NewAccess(gate *auth.Gate, p Protection, log *slog.Logger, now func() time.Time, r prometheus.Registerer) *Access {
 	denied := metric.In(r, "varve_server_").CounterVec("denied_requests_total",
 		"Requests refused with 401, 403, 413 or 503 because of who sent them, by reason.", "reason")
-	return &Access{Gate: gate, log: log, denied: denied, Refused: &RefusedSenders{now: now}}
+	return &Access{Gate: gate, protection: p, log: log, denied: denied, Refused: &RefusedSenders{now: now}}
 }
 
 // Caller is what handlers can know of the sender of a request.
@@ -87,16 +88,17 @@ func TenantOf(ctx *fasthttp.RequestCtx) series.TenantID {
 
 // Why requests are denied, as the metric says it.
 const (
-	deniedMissing = "no_credentials"
-	deniedWrong   = "wrong_credentials"
-	deniedBusy    = "too_many_attempts"
-	deniedScope   = "scope"
-	deniedTenant  = "tenant"
-	deniedSize    = "request_bytes"
-	deniedSite    = "other_site"
-	deniedPassed  = "other_node"
-	deniedRole    = "no_role"
-	deniedIssuer  = "issuer_unavailable"
+	deniedMissing   = "no_credentials"
+	deniedWrong     = "wrong_credentials"
+	deniedBusy      = "too_many_attempts"
+	deniedScope     = "scope"
+	deniedTenant    = "tenant"
+	deniedSize      = "request_bytes"
+	deniedSite      = "other_site"
+	deniedPassed    = "other_node"
+	deniedRole      = "no_role"
+	deniedIssuer    = "issuer_unavailable"
+	deniedProtected = "protected_mode"
 )
 
 // admit returns nil if a request may pass to its route, or how it is refused. A
@@ -113,16 +115,41 @@ func (a *Access) admit(ctx *fasthttp.RequestCtx, r *api.Route) *refusal {
 	if err != nil {
 		return a.challenge(ctx, err)
 	}
-	if !who.May(scope) {
+	switch {
+	case a.protects(ctx.Conn().RemoteAddr(), ctx.Request.Header.Host()):
+		if !a.protection.openToStrangers(r) {
+			return a.deny(deniedProtected, ProtectedMessage)
+		}
+		who = stranger
+	case r.OpenToLogins:
+	case !who.May(scope):
 		return a.lacks(who, scope)
-	}
-	if r.Consumes && !who.May(auth.Read) {
+	case r.Consumes && !who.May(auth.Read):
 		return a.lacks(who, auth.Read)
 	}
 	c := &Caller{Identity: who}
 	if why := a.attachCaller(ctx, c, r); why != nil {
 		return why
 	}
+	if why := a.admitTenant(ctx, c, r); why != nil {
+		return why
+	}
+	// This comes last, because the scope would not help a caller whom a restriction or its tenant keeps out.
+	if ofKeys(r) && !who.May(auth.Keys) {
+		return a.lacks(who, auth.Keys)
+	}
+	if scope == auth.Write {
+		return a.tooLarge(ctx, c.Name)
+	}
+	if scope == auth.Read && c.Tenant != nil {
+		c.Tenant.Usage.Queries.Add(1)
+	}
+	return nil
+}
+
+// admitTenant gives a caller the tenant of its request, or refuses it.
+func (a *Access) admitTenant(ctx *fasthttp.RequestCtx, c *Caller, r *api.Route) *refusal {
+	allowed := c.Identity.Tenants
 	header := ctx.Request.Header.PeekAll(TenantHeader)
 	if len(header) == 0 && r.Path == ingest.ThanosPath {
 		header = ctx.Request.Header.PeekAll(thanosTenantHeader)
@@ -132,8 +159,10 @@ func (a *Access) admit(ctx *fasthttp.RequestCtx, r *api.Route) *refusal {
 		return &refusal{fasthttp.StatusBadRequest, KindBadData, "several " + TenantHeader + " headers: name one tenant"}
 	case len(header) == 1 && len(header[0]) > 0:
 		c.Name = string(header[0])
-	case len(who.Tenants) == 1:
-		c.Name = who.Tenants[0]
+	case len(allowed) == 1:
+		c.Name = allowed[0]
+	case r.OpenToLogins && allowed != nil && !slices.Contains(allowed, tenant.Default): // A browser names no tenant for a page.
+		c.Name = allowed[0]
 	default:
 		c.Name = tenant.Default
 	}
@@ -144,19 +173,13 @@ func (a *Access) admit(ctx *fasthttp.RequestCtx, r *api.Route) *refusal {
 		return &refusal{fasthttp.StatusBadRequest, KindBadData, err.Error()}
 	}
 	switch {
-	case who.Tenants != nil && !slices.Contains(who.Tenants, c.Name):
-		return a.denyTenant(who, c.Name)
+	case allowed != nil && !slices.Contains(allowed, c.Name):
+		return a.denyTenant(c.Identity, c.Name)
 	case r.Shared && c.Name != tenant.Default:
 		return a.deny(deniedTenant, "this endpoint covers the whole node, so it is open only to the tenant "+tenant.Default)
 	}
 	if known := a.Tenants.Load(); known != nil {
 		c.Tenant, _ = known.Find(c.Name)
-	}
-	if scope == auth.Write {
-		return a.tooLarge(ctx, c.Name)
-	}
-	if scope == auth.Read && c.Tenant != nil {
-		c.Tenant.Usage.Queries.Add(1)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func (a *Access) namesSeveral(c *Caller) bool {
 	return !slices.Contains(c.Identity.Tenants, c.Name)
 }
 
-// admitSeveral ends admit for a read across tenants. It leaves tenant.All as the name only of
+// admitSeveral ends admitTenant for a read across tenants. It leaves tenant.All as the name only of
 // a caller who may read every tenant, so that another node need not know the credentials.
 func (a *Access) admitSeveral(c *Caller, r *api.Route) *refusal {
 	if !r.AcrossTenants {

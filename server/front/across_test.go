@@ -22,8 +22,8 @@ func TestAReplicaReadsTheSameTenants(t *testing.T) {
 	tokenOf := func(name string) string { return strings.Repeat(name+"-", 8) }
 	for name, text := range map[string]string{
 		"read": tokenOf("read"), "team": tokenOf("team"), "two": tokenOf("two"),
-		"web.yml": "tokens: [{name: read, token_file: read, scopes: [read]}, {name: team, token_file: team, tenants: [team-a]}, " +
-			"{name: two, token_file: two, tenants: [team-a, team-b]}]",
+		"web.yml": "tokens: [{name: read, token_file: read, scopes: [read]}, {name: team, token_file: team, scopes: [read], tenants: [team-a]}, " +
+			"{name: two, token_file: two, scopes: [read], tenants: [team-a, team-b]}]",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -34,7 +34,7 @@ func TestAReplicaReadsTheSameTenants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := NewAccess(gate, log, time.Now, prometheus.NewRegistry())
+	a := NewAccess(gate, Protection{}, log, time.Now, prometheus.NewRegistry())
 	for token, want := range map[string]string{"read": "* true", "team": "team-a|team-a true", "two": "team-a|team-b|team-a true"} {
 		var ctx fasthttp.RequestCtx
 		ctx.Init(new(fasthttp.Request), nil, nil)

@@ -4,5 +4,5 @@
 // Above: server and server/keys. Below: api, server/auth, server/listener and server/router.
 // Concurrency: everything may be called together. The routes and the tenants are swapped atomically, because a
 // Handler answers before the store is open.
-// Read http.go first, then access.go, and passed.go for the requests of other nodes.
+// Read http.go first, then access.go and protected.go, and passed.go for the requests of other nodes.
 package front

@@ -22,6 +22,7 @@ import (
 type waitingClient struct {
 	access      *Access
 	credentials auth.Request
+	host        []byte
 	passed      bool // The connection is that of another node.
 	consumes    bool // It reads a topic's group.
 
@@ -37,7 +38,7 @@ func (a *Access) PermitStream(ctx *fasthttp.RequestCtx) sse.Client {
 	kept.Authorization = bytes.Clone(kept.Authorization)
 	kept.IDToken = bytes.Clone(kept.IDToken)
 	return &waitingClient{
-		access: a, credentials: kept,
+		access: a, credentials: kept, host: bytes.Clone(ctx.Request.Header.Host()),
 		passed: ctx.UserValue(passedKey{}) != nil, consumes: ctx.UserValue("group") != nil,
 	}
 }
@@ -55,12 +56,21 @@ func (c *waitingClient) permittedBy(present auth.Revision) error {
 	defer c.mu.Unlock()
 	if c.lost == nil && (present != c.checked || c.who.Stale()) {
 		c.checked = present
-		c.who, c.lost = auth.ForKeys(c.access.Gate.ReidentifyRequest(c.credentials))
+		c.who, c.lost = auth.ForKeys(c.access.reidentify(c.credentials, c.host))
 		if c.lost == nil {
 			c.lost = lostScope(c.who, c.consumes)
 		}
 	}
 	return c.lost
+}
+
+// reidentify returns what a caller may do now. A reload that removes all users makes it a stranger, unless it is local.
+func (a *Access) reidentify(credentials auth.Request, host []byte) (*auth.Identity, error) {
+	who, err := a.Gate.ReidentifyRequest(credentials)
+	if err == nil && a.protects(credentials.Conn.RemoteAddr(), host) {
+		return stranger, nil
+	}
+	return who, err
 }
 
 // Follow ends a consumer as a part of the reload. The leader would count a delivery to it, which this node then withholds.
@@ -86,16 +96,16 @@ func (c *waitingClient) Gone() bool { return watch.Gone(c.credentials.Conn) }
 func (a *Access) handleWhilePermitted(ctx *fasthttp.RequestCtx, r *api.Route, admitted auth.Revision) {
 	r.Handle(ctx)
 	reads := r.Needs == api.Read || r.Consumes
-	if !reads || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil {
+	if !reads || r.OpenToLogins || ctx.IsOptions() || ctx.UserValue(passedKey{}) != nil {
 		return
 	}
 	if c := CallerOf(ctx); a.Gate.InForce() == admitted && (c == nil || !c.Identity.Stale()) {
 		return
 	}
-	who, err := a.Gate.ReidentifyRequest(credentialsOf(ctx))
+	who, err := a.reidentify(credentialsOf(ctx), ctx.Request.Header.Host())
 	var lost error
 	if err == nil {
-		lost = errors.Join(lostScope(who, r.Consumes), lostTenant(who, CallerOf(ctx)), lostSeries(who, CallerOf(ctx)))
+		lost = errors.Join(lostScope(who, r.Consumes), lostKeys(who, r), lostTenant(who, CallerOf(ctx)), lostSeries(who, CallerOf(ctx)))
 	}
 	if err == nil && lost == nil {
 		return
@@ -117,6 +127,16 @@ func lostScope(who *auth.Identity, consumes bool) error {
 		return errors.New(who.Name + " has lost the scope write")
 	}
 	return nil
+}
+
+func lostKeys(who *auth.Identity, r *api.Route) error {
+	switch {
+	case !ofKeys(r) || who.May(auth.Keys):
+		return nil
+	case who == stranger:
+		return errors.New(ProtectedMessage)
+	}
+	return errors.New(who.Name + " has lost the scope keys")
 }
 
 func lostSeries(who *auth.Identity, c *Caller) error {

@@ -7,7 +7,6 @@ import (
 	kvapi "github.com/varve-db/varve/keys/api/kv"
 	"github.com/varve-db/varve/keys/mvcc"
 	"github.com/varve-db/varve/server/front"
-	"github.com/varve-db/varve/server/listener"
 )
 
 // admitBrowsing applies a keyspace's rates. A look at a key does not make it hot.
@@ -16,20 +15,14 @@ func (v *values) admitBrowsing(ctx *fasthttp.RequestCtx) bool {
 	return v.withinRate(ctx, name)
 }
 
-// etcdBrowser returns the routes that show etcd's keys to the clients that etcd's port would take.
-// Without that port store and p are nil.
-func etcdBrowser(h *kvapi.Handler, store *mvcc.Store, p *listener.Port) []api.Route {
+// etcdBrowser returns the routes that show etcd's keys. Without etcd's port store is nil.
+func etcdBrowser(h *kvapi.Handler, store *mvcc.Store) []api.Route {
 	admit := func(ctx *fasthttp.RequestCtx) bool {
-		switch {
-		case p == nil:
+		if store == nil {
 			front.FailAPICode(ctx, fasthttp.StatusNotFound, "not_found",
 				"this node does not serve etcd's keys: start it with --etcd.listen")
-		case !front.Forwarded(ctx) && p.Protects(ctx.RemoteAddr()):
-			front.FailAPICode(ctx, fasthttp.StatusForbidden, "forbidden", p.ProtectedMessage())
-		default:
-			return true
 		}
-		return false
+		return store != nil
 	}
 	serve := func(ctx *fasthttp.RequestCtx) { h.HandleEtcd(ctx, store) }
 	return kvapi.EtcdRoutes(serve, admit)

@@ -47,7 +47,7 @@ func (v *values) etcdPart(ctx context.Context, browser *kvapi.Handler) (_ part.P
 	n := v.node
 	c := v.node.Config.Etcd
 	if !c.On() {
-		return part.Part{Name: "etcd", Routes: etcdBrowser(browser, nil, nil)}, nil
+		return part.Part{Name: "etcd", Routes: etcdBrowser(browser, nil)}, nil
 	}
 	d := &etcdDoor{gate: n.Access.Gate, accounts: auth.NewAccounts(n.Access.Gate)}
 	d.port, err = listener.Open(ctx, listener.Options{
@@ -84,7 +84,7 @@ func (v *values) etcdPart(ctx context.Context, browser *kvapi.Handler) (_ part.P
 	d.server = etcd.New(revisions, o)
 	return part.Part{
 		Name: "etcd", EarlyJobs: []part.Job{{Name: "etcd", Run: d.run}}, Close: d.port.Close,
-		Routes: etcdBrowser(browser, revisions, d.port),
+		Routes: etcdBrowser(browser, revisions),
 		Follow: func(c config.Config) error {
 			revisions.SetHistory(c.Etcd.History)
 			return nil
@@ -156,9 +156,9 @@ func (d *etcdDoor) serveClient(ctx context.Context, conn net.Conn) {
 }
 
 // Refusal implements etcd.Users.
-func (d *etcdDoor) Refusal(from net.Addr) string {
+func (d *etcdDoor) Refusal(from net.Addr, host string) string {
 	d.gate.Revision() // reads the web configuration again if it has changed
-	if d.port.Protects(from) {
+	if d.port.ProtectsHTTP(from, host) {
 		return d.port.ProtectedMessage()
 	}
 	if d.relay != nil {
@@ -188,6 +188,9 @@ func etcdAccount(account auth.Account, err error) (etcd.Account, error) {
 	who, err := auth.ForKeys(account.Identity, err)
 	if errors.Is(err, auth.ErrBusy) {
 		err = etcd.ErrLoginBusy
+	}
+	if errors.Is(err, auth.ErrNoKeys) {
+		err = etcd.Forbidden{Reason: err.Error()}
 	}
 	if err != nil {
 		return etcd.Account{}, err

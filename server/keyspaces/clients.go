@@ -2,6 +2,7 @@ package keyspaces
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/cluster/lead"
+	"github.com/varve-db/varve/keys/api/redis"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/listener"
 )
@@ -85,13 +87,15 @@ func refuse(conn net.Conn, message string) {
 }
 
 // authenticate maps the scopes of a user to rights.
-func (s *Service) authenticate(user, password string, remote net.Addr) (api.Rights, bool) {
+func (s *Service) authenticate(user, password string, remote net.Addr) (api.Rights, error) {
 	who, err := auth.ForKeys(s.options.Gate.Login(user, password, listener.AddrPort(remote).Addr()))
-	if err != nil {
-		return 0, false
+	switch {
+	case errors.Is(err, auth.ErrNoKeys):
+		return 0, err
+	case err != nil:
+		return 0, redis.ErrWrongPassword
+	case s.options.Declared.ReadOnly:
+		return auth.Rights(who) & api.Read, nil
 	}
-	if s.options.Declared.ReadOnly {
-		return auth.Rights(who) & api.Read, true
-	}
-	return auth.Rights(who), true
+	return auth.Rights(who), nil
 }

@@ -117,8 +117,11 @@ func (p *Port) Secure(ctx context.Context, conn net.Conn) (net.Conn, error) {
 }
 
 // Protects reports whether protected mode refuses a client.
-func (p *Port) Protects(remote net.Addr) bool {
-	return p.options.ProtectedMode && !p.options.Gate.Guarded() && !AddrPort(remote).Addr().IsLoopback()
+func (p *Port) Protects(remote net.Addr) bool { return p.ProtectsHTTP(remote, noHost) }
+
+// ProtectsHTTP is Protects for a request with a Host header.
+func (p *Port) ProtectsHTTP(remote net.Addr, host string) bool {
+	return Protects(p.options.ProtectedMode, p.options.Gate, remote, host)
 }
 
 // ProtectedMessage tells a refused client what the operator can do.

@@ -23,7 +23,7 @@ import (
 	"github.com/varve-db/varve/server/auth"
 )
 
-const tokens = "tokens: [{name: a, sha256: 2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b, tenants: [team-a]}]" // of "secret"
+const tokens = "tokens: [{name: a, sha256: 2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b, scopes: [read, keys], tenants: [team-a]}]" // of "secret"
 
 func openGate(t *testing.T, text string) *auth.Gate {
 	path := filepath.Join(t.TempDir(), "web.yml")
@@ -49,6 +49,19 @@ func TestProtectedModeAndTenants(t *testing.T) {
 	}
 	if _, err := auth.ForKeys(openGate(t, tokens).Login("a", "secret", AddrPort(here).Addr())); !errors.Is(err, auth.ErrTenant) {
 		t.Errorf("a token of another tenant: %v", err)
+	}
+}
+
+func TestLocalHosts(t *testing.T) {
+	for want, hosts := range map[bool][]string{
+		true:  {"localhost", "LocalHost:7480", "127.0.0.1", "127.0.0.1:7480", "127.1.2.3:80", "[::1]", "[::1]:7480", "[::ffff:127.0.0.1]:1"},
+		false: {"", ":7480", "varve", "0.0.0.0:7480", "[::]:7480", "192.0.2.1", "localhost.example", "127.0.0.1.example:7480", "a.localhost"},
+	} {
+		for _, host := range hosts {
+			if LocalHost(host) != want {
+				t.Errorf("%q is local: %t", host, !want)
+			}
+		}
 	}
 }
 

@@ -102,7 +102,7 @@ func TestKeysAndRulesLieOnShard1(t *testing.T) {
 
 		f.streamsLargeValue(4)
 		f.demand(4, http.MethodPut, "/kv/spaces/small", `{"value_max":"1KiB"}`)
-		tooLarge := fmt.Appendf(nil, "PUT /kv/v1/small/k HTTP/1.1\r\nHost: n4\r\nContent-Length: %d\r\n\r\n%s", 4<<20, make([]byte, 4<<20))
+		tooLarge := fmt.Appendf(nil, "PUT /kv/v1/small/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", 4<<20, make([]byte, 4<<20))
 		for range 5 {
 			f.contains("an early refusal", f.talk(4, "7480", tooLarge), "HTTP/1.1 413 ", "more than 1024 bytes")
 		}
@@ -179,7 +179,7 @@ func (f *fleet) mongoMessageTo(database string, command ...bson.E) (message []by
 }
 
 func etcdRequest(path, token, body string) []byte {
-	const head = "POST /v3/%s HTTP/1.1\r\nHost: etcd\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s"
+	const head = "POST /v3/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s"
 	return fmt.Appendf(nil, head, path, token, len(body), body)
 }
 

@@ -64,7 +64,8 @@ func (f *fleet) waitEverywhere(nodes ...int) (wantEnded func()) {
 func TestAWithdrawnRightEndsWaitingRequestsAtEachKindOfNode(t *testing.T) {
 	web := filepath.Join(t.TempDir(), "web.yml")
 	grant := func(scopes string) {
-		const text = "tokens:\n- {name: reader, token_file: reader, scopes: [%s]}\n- {name: writer, token_file: writer, scopes: [read, write, admin]}\n"
+		const text = "tokens:\n- {name: reader, token_file: reader, scopes: [%s, keys]}\n" +
+			"- {name: writer, token_file: writer, scopes: [read, write, admin]}\n"
 		for name, content := range map[string]string{"reader": readerToken, "writer": writerToken, "web.yml": fmt.Sprintf(text, scopes)} {
 			if err := os.WriteFile(filepath.Join(filepath.Dir(web), name), []byte(content), 0o600); err != nil {
 				t.Fatal(err)

@@ -21,11 +21,11 @@ import (
 
 // Users decides who may call.
 type Users interface {
-	// Refusal says why no call is taken from an address. Empty: calls are taken.
-	Refusal(from net.Addr) string
+	// Refusal says why no call is taken from an address, under a host's name. Empty: calls are taken.
+	Refusal(from net.Addr, host string) string
 	// NeedsLogin reports whether calls need a token.
 	NeedsLogin() bool
-	// Login checks a password. It may fail with ErrLoginBusy.
+	// Login checks a password. It may fail with ErrLoginBusy or Forbidden.
 	Login(name, password string, from net.Addr) (Account, error)
 	// Find returns an account as it is now. It is called for each call.
 	Find(id string) (Account, error)
@@ -39,6 +39,20 @@ type Account struct {
 	ID          string // the same on all nodes
 	Fingerprint string // changes with the password
 	Rights      api.Rights
+}
+
+// Forbidden is the error of right credentials that do not cover keys. The client gets its reason.
+type Forbidden struct{ Reason string }
+
+// Error implements error.
+func (f Forbidden) Error() string { return f.Reason }
+
+// refusedAs returns the error of etcd that stands for a failed login, unless there is more to tell the client.
+func refusedAs(plain, cause error) error {
+	if forbidden, ok := errors.AsType[Forbidden](cause); ok {
+		return status.Error(codes.PermissionDenied, forbidden.Reason)
+	}
+	return plain
 }
 
 // openToGuests reports whether a call needs no login. Clients ask for the members before they log in.
@@ -132,7 +146,7 @@ func (s *Server) identify(ctx context.Context, method string, begun time.Time) (
 	}
 	account, err := s.options.Users.Certified(verifiedChains(ctx))
 	if err != nil {
-		return 0, rpctypes.ErrGRPCUserEmpty
+		return 0, refusedAs(rpctypes.ErrGRPCUserEmpty, err)
 	}
 	return account.Rights, nil
 }
@@ -152,7 +166,11 @@ func verifiedChains(ctx context.Context) [][]*x509.Certificate {
 
 // checkOrigin refuses callers whose address may make no call.
 func (s *Server) checkOrigin(ctx context.Context) error {
-	if refusal := s.options.Users.Refusal(remoteAddress(ctx)); refusal != "" {
+	host := "localhost" // Only the gateway's host counts: a web page cannot speak gRPC.
+	if ctx.Value(jsonKey{}) != nil {
+		host = strings.Join(metadata.ValueFromIncomingContext(ctx, ":authority"), "")
+	}
+	if refusal := s.options.Users.Refusal(remoteAddress(ctx), host); refusal != "" {
 		return status.Error(codes.PermissionDenied, refusal)
 	}
 	return nil
@@ -193,7 +211,7 @@ func (s authService) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 	case errors.Is(err, ErrLoginBusy):
 		return nil, err
 	case err != nil:
-		return nil, rpctypes.ErrGRPCAuthFailed
+		return nil, refusedAs(rpctypes.ErrGRPCAuthFailed, err)
 	}
 	token, err := s.issueToken(ctx, account)
 	return &pb.AuthenticateResponse{Header: s.localHeader(), Token: token}, err

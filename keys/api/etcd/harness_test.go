@@ -41,7 +41,7 @@ type users struct {
 	refusal  string
 }
 
-func (u *users) Refusal(net.Addr) string { return u.refusal }
+func (u *users) Refusal(net.Addr, string) string { return u.refusal }
 
 func (u *users) NeedsLogin() bool { return u.rights.Load() != nil }
 

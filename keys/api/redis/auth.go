@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"net"
 	"slices"
 
@@ -12,6 +13,9 @@ import (
 )
 
 const defaultUser = "default"
+
+// ErrWrongPassword is what Redis says to credentials that it does not know.
+var ErrWrongPassword = errors.New("invalid username-password pair or user is disabled")
 
 type credentials struct{ user, password string }
 
@@ -33,12 +37,12 @@ func (s *Server) Reauthenticate() {
 	}
 	s.unlock()
 	for who, remote := range remotes {
-		rights, ok := s.options.Authenticate(who.user, who.password, remote)
+		rights, err := s.options.Authenticate(who.user, who.password, remote)
 		s.lockSoon()
 		for _, c := range s.clients.byID {
 			switch {
 			case !c.login.valid || c.login.credentials != who:
-			case !ok || c.login.granted&^traits(rights) != 0:
+			case err != nil || c.login.granted&^traits(rights) != 0:
 				c.disconnect()
 			default:
 				c.login.granted = traits(rights)
@@ -49,24 +53,25 @@ func (s *Server) Reauthenticate() {
 }
 
 // logIn checks credentials without the lock, and again if the users changed meanwhile.
-func (c *session) logIn(who credentials) (ok bool) {
+func (c *session) logIn(who credentials) (err error) {
 	var rights api.Rights
 	for s, seen := c.server, -1; seen != s.clients.reloads; {
 		seen = s.clients.reloads
-		c.unlocked(func() { rights, ok = s.options.Authenticate(who.user, who.password, c.login.remote) })
+		c.unlocked(func() { rights, err = s.options.Authenticate(who.user, who.password, c.login.remote) })
 	}
-	if ok && c.login.granted&^traits(rights) != 0 {
+	if err != nil {
+		return err
+	}
+	if c.login.granted&^traits(rights) != 0 {
 		c.release()
 	}
-	if ok {
-		c.login.credentials, c.login.granted, c.login.valid, c.link.parser.Guest = who, traits(rights), true, false
-	}
-	return ok
+	c.login.credentials, c.login.granted, c.login.valid, c.link.parser.Guest = who, traits(rights), true, false
+	return nil
 }
 
 func (c *session) logOut() {
 	c.login, c.link.parser.Guest = login{remote: c.login.remote}, true
-	c.logIn(credentials{})
+	_ = c.logIn(credentials{}) // It fails where clients need a password.
 }
 
 func (c *session) needsNoPassword() bool {
@@ -100,14 +105,16 @@ func (c *session) authenticate(user, password string) string {
 	if c.nested {
 		return notInTransaction
 	}
-	ok := user == defaultUser
+	var err error
 	if !c.needsNoPassword() {
-		ok = c.logIn(credentials{user, password})
+		err = c.logIn(credentials{user, password})
+	} else if user != defaultUser {
+		err = ErrWrongPassword
 	}
-	if !ok {
+	if err != nil {
 		c.server.counters.authFailures++
 		c.logDenial("auth", "AUTH", user)
-		return "WRONGPASS invalid username-password pair or user is disabled."
+		return "WRONGPASS " + err.Error() + "."
 	}
 	return ""
 }

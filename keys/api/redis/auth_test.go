@@ -15,10 +15,13 @@ func startWithUsers(t *testing.T) (*fixture, *sync.Map) {
 	users.Store("default", api.Read|api.Write)
 	users.Store("reader", api.Read)
 	users.Store("writer", api.Write)
-	return start(t, Options{Authenticate: func(user, password string, _ net.Addr) (api.Rights, bool) {
+	return start(t, Options{Authenticate: func(user, password string, _ net.Addr) (api.Rights, error) {
 		found, _ := users.Load(user)
 		rights, ok := found.(api.Rights)
-		return rights, ok && password == "secret"
+		if !ok || password != "secret" {
+			return 0, ErrWrongPassword
+		}
+		return rights, nil
 	}}), users
 }
 

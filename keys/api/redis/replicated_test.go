@@ -361,7 +361,12 @@ func TestRightsInAReplicatedDatabase(t *testing.T) {
 		DEL k n -> :1`)
 }
 
-func onlyWriters(user, _ string, _ net.Addr) (api.Rights, bool) { return api.Write, user == "writer" }
+func onlyWriters(user, _ string, _ net.Addr) (api.Rights, error) {
+	if user != "writer" {
+		return 0, ErrWrongPassword
+	}
+	return api.Write, nil
+}
 
 func TestNoLogShowsAKeyOfOtherRegions(t *testing.T) {
 	f := startReplicated(t, Options{MayKeep: func(_ string, key []byte) bool { return string(key) != "foreign" }})

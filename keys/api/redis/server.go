@@ -23,7 +23,8 @@ import (
 type Options struct {
 	// Authenticate checks credentials. It gets an empty user and password for each
 	// new connection: if it accepts those, no AUTH is needed. Nil allows everything.
-	Authenticate func(user, password string, remote net.Addr) (api.Rights, bool)
+	// The client gets the text of an error, which is ErrWrongPassword unless the credentials are right.
+	Authenticate func(user, password string, remote net.Addr) (api.Rights, error)
 	// ReadOnly says that Authenticate grants only reads, so that a refusal does not blame the user.
 	ReadOnly bool
 	// KnowsUser reports whether a user exists. Nil knows only the default user.
@@ -112,7 +113,7 @@ func New(set *persist.Set, options Options) *Server {
 		options.Now = time.Now
 	}
 	if options.Authenticate == nil {
-		options.Authenticate = func(string, string, net.Addr) (api.Rights, bool) { return api.Read | api.Write | api.Admin, true }
+		options.Authenticate = func(string, string, net.Addr) (api.Rights, error) { return api.Read | api.Write | api.Admin, nil }
 	}
 	if options.KnowsUser == nil {
 		options.KnowsUser = func(name string) bool { return name == defaultUser }

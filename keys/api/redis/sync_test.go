@@ -93,7 +93,7 @@ func TestSyncReadsReplicatedDatabases(t *testing.T) {
 
 func TestSyncNeedsReadAndAdmin(t *testing.T) {
 	for _, rights := range []api.Rights{api.Read | api.Write, api.Admin | api.Write} {
-		f := start(t, Options{Authenticate: func(string, string, net.Addr) (api.Rights, bool) { return rights, true }})
+		f := start(t, Options{Authenticate: func(string, string, net.Addr) (api.Rights, error) { return rights, nil }})
 		converse(t, f.dial(), "REPLCONF rdb-only 1 -> OK\nSYNC -> NOPERM")
 	}
 }
