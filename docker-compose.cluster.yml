@@ -12,6 +12,7 @@ x-node: &node
   environment:
     VARVE_CLUSTER_JOIN: n1,n2,n3
     VARVE_CLUSTER_SECRET_FILE: /secret/cluster
+    VARVE_WEB_PROTECTED_MODE: "false" # the port is published on 127.0.0.1 only; add users before you change that
   depends_on:
     secret:
       condition: service_completed_successfully

@@ -16,6 +16,7 @@ x-node: &node
 x-link: &link
   VARVE_REGION_PEERS: eu=eu,us=us
   VARVE_REGION_SECRET_FILE: /secret/regions
+  VARVE_WEB_PROTECTED_MODE: "false" # the port is published on 127.0.0.1 only; add users before you change that
 
 services:
   secret:

@@ -77,7 +77,8 @@ alertmanager:
 
 web:
   # A Secret with the key web.yml (users, tokens, TLS), and the files that it names.
-  # Without one, whoever reaches the Service can read and write.
+  # Without one, whoever reaches the Service can read metrics, send samples and silence alerts. Keys, edits and
+  # administration then need kubectl port-forward or exec, or --web.protected-mode=false in extraArgs.
   existingSecret: ""
   tls: false # set it if web.yml turns TLS on
   # Where browsers reach Varve, for the links in notifications, such as https://varve.example.org.
