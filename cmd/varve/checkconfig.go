@@ -23,7 +23,8 @@ import (
 )
 
 const checkConfigHelp = `Check a configuration without starting anything: settings, scrape jobs, rule files,
-the Alertmanager's file with its templates, and the web configuration.
+the Alertmanager's file with its templates, and the web configuration. It also notes
+which users and tokens lack the scope keys.
 
   varve check-config prometheus.yml
   varve check-config prometheus.yml --config.strict
@@ -117,12 +118,15 @@ func (p *program) checkConfig(flags []string) error {
 	}
 	scrapeErr := checkScraping(&report, c, missing)
 	_, rulesErr := offline.RuleFiles{Syntax: c.RuleParser()}.Check(&report, missing.ruleFiles(c))
-	_, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
+	gate, webErr := auth.Open(c.Web.ConfigFile, auth.Options{Log: slog.New(slog.DiscardHandler), Now: time.Now})
 	if webErr != nil && missing.excuse(webErr) == nil {
 		c.Web.ConfigFile, webErr = "", nil // It is neither valid nor wrong.
 	}
 	if err = errors.Join(c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))
+		for _, entry := range gate.WithoutKeys() {
+			fmt.Fprintf(&report, "note: %s: %s lacks the scope keys, so it cannot use keys, documents or topics\n", c.Web.ConfigFile, entry)
+		}
 	}
 	_, writeErr := io.WriteString(p.stdout, terminal.Lines(report.String()))
 	return errors.Join(err, writeErr)

@@ -265,6 +265,7 @@ func (p *Prometheus) wanted(file dividedFile) (map[string]placed, error) {
 	all := map[string]placed{
 		"storage.path":         {text: filepath.Join(p.Folder, "varve")},
 		"http.listen":          {text: ":9090"},
+		"web.cors-origin":      {text: ".*"},
 		"rules.enable-api":     {text: "false"},
 		usageSetting:           {text: "false"},
 		"self-scrape.interval": {text: "0"}, // A job of the file scrapes the server.
