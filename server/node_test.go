@@ -438,7 +438,7 @@ func TestBodiesAreBounded(t *testing.T) {
 	n.do("POST", "/form", "query="+strings.Repeat("y", 95), "Content-Type", kind).want(t, "one byte more", 413, "larger than 100B")
 
 	chunked := func(size int) string {
-		return fmt.Sprintf("POST /form HTTP/1.1\r\nHost: x\r\nContent-Type: %s\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\nquery=%s\r\n0\r\n\r\n",
+		return fmt.Sprintf("POST /form HTTP/1.1\r\nHost: localhost\r\nContent-Type: %s\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\nquery=%s\r\n0\r\n\r\n",
 			kind, size, strings.Repeat("z", size-6))
 	}
 	if got := n.raw(chunked(100)); !strings.HasPrefix(got, "HTTP/1.1 200") || !strings.Contains(got, "query is z") {
@@ -447,11 +447,11 @@ func TestBodiesAreBounded(t *testing.T) {
 	if got := n.raw(chunked(101)); !strings.HasPrefix(got, "HTTP/1.1 413") {
 		t.Errorf("chunked body, one byte more: %q", got)
 	}
-	if got := n.raw("POST /form HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nnonsense\r\n"); !strings.HasPrefix(got, "HTTP/1.1 400") {
+	if got := n.raw("POST /form HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\nnonsense\r\n"); !strings.HasPrefix(got, "HTTP/1.1 400") {
 		t.Errorf("broken chunks: %q", got)
 	}
 	// Nothing is read of a body that is declared too large.
-	if got := n.raw("POST /form HTTP/1.1\r\nHost: x\r\nContent-Length: 99999999999\r\n\r\n" + strings.Repeat("x", 9000)); !strings.HasPrefix(got, "HTTP/1.1 413") {
+	if got := n.raw("POST /form HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999999999\r\n\r\n" + strings.Repeat("x", 9000)); !strings.HasPrefix(got, "HTTP/1.1 413") {
 		t.Errorf("huge body: %q", got)
 	}
 }
@@ -516,7 +516,7 @@ func TestSlowBodyHasItsOwnTimeout(t *testing.T) {
 	}
 	defer c.Close()
 	start := time.Now()
-	fmt.Fprint(c, "POST /stream HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
+	fmt.Fprint(c, "POST /stream HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n")
 	time.Sleep(200 * time.Millisecond) // longer than the headers may take
 	fmt.Fprint(c, "2\r\nab\r\n")
 	_ = c.SetReadDeadline(time.Now().Add(time.Minute))

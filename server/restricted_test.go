@@ -42,7 +42,7 @@ const hiddenMark = "zqhidden"
 
 // teamTokens is a web configuration beside the files of guarded. The token "team" has further keys.
 func teamTokens(keys string) string {
-	return "tokens: [{name: admin, token_file: admin}, {name: team, token_file: team, " + keys + "}]\n"
+	return "tokens: [{name: admin, token_file: admin, scopes: [read, write, admin]}, {name: team, token_file: team, " + keys + "}]\n"
 }
 
 func withTeamA(t *testing.T) string {

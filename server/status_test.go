@@ -25,15 +25,16 @@ func dataOf[T any](t *testing.T, a answer) T {
 func TestCallersLearnWhatTheyMay(t *testing.T) {
 	const path = "/api/v1/status/access"
 	open := openNode(t, func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true }, fakeParts()).serve().awaitReady()
-	all := []string{"read", "write", "admin"}
+	all := []string{"read", "write", "admin", "keys"}
 	if got, want := dataOf[accessStatus](t, open.get(path)), (accessStatus{Tenant: "anonymous", Scopes: all, WholeNode: true, AdminAPI: true}); !reflect.DeepEqual(got, want) {
 		t.Errorf("of an open node: %+v, want %+v", got, want)
 	}
 	web := guarded(t)
 	n := openNode(t, func(c *config.Config, _ *Options) { c.Web.ConfigFile = web }, fakeParts()).serve().awaitReady()
 	for name, want := range map[string]accessStatus{
-		"read": {User: "read", Tenant: "anonymous", Scopes: []string{"read"}, WholeNode: true},
-		"team": {User: "team", Tenant: "team-a", Scopes: all},
+		"read": {User: "read", Tenant: "anonymous", Scopes: []string{"read", "keys"}, WholeNode: true},
+		"team": {User: "team", Tenant: "team-a", Tenants: []string{"team-a"}, Scopes: all},
+		"two":  {User: "two", Tenant: "team-a", Tenants: []string{"team-a", "team-b"}, Scopes: all},
 	} {
 		got := n.do("GET", path, "", "Authorization", "Bearer "+tokenOf(name))
 		if status := dataOf[accessStatus](t, got); !reflect.DeepEqual(status, want) {

@@ -41,7 +41,7 @@ func TestTheCollectorLogsMixedResources(t *testing.T) {
 func TestSendersWithAToken(t *testing.T) {
 	requirePrograms(t)
 	const token = "the-token-of-the-test"
-	users := processtest.File(t, "tokens: [{name: senders, token_file: "+processtest.File(t, token)+"}]")
+	users := processtest.File(t, "tokens: [{name: senders, scopes: [read, write, admin], token_file: "+processtest.File(t, token)+"}]")
 	node := processtest.NewNode(t, "--"+separateResources, "--web.config.file="+users)
 	fleet := newFleet(t, func(string) string { return node.URL() })
 	fleet.variables = []string{"GRPC=" + node.Listen("--otlp.grpc-listen"), "OTEL_EXPORTER_OTLP_HEADERS=Authorization=Bearer%20" + token}
