@@ -24,8 +24,8 @@ for name in token reader-token team-token; do echo "a-$name-of-the-test" >"$fold
 cat >"$folder/web.yml" <<'END'
 basic_auth_users: {tester: '$2a$04$l.9ru0YzvqStM0qgG/ArBesGtbUXYEMqTL8LE4uHSJV.b6EQrK9TC'} # open sesame
 tokens:
-  - {name: proxy, token_file: token}
-  - {name: reader, token_file: reader-token, scopes: [read]}
+  - {name: proxy, token_file: token, scopes: [read, write, admin]}
+  - {name: reader, token_file: reader-token, scopes: [read, keys]}
   - {name: team, token_file: team-token, scopes: [read], tenants: [blue]}
 END
 "$binary" serve --http.listen="127.0.0.1:$guarded" --storage.path="$folder/guarded" --web.config.file="$folder/web.yml" \

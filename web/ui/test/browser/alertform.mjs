@@ -3,7 +3,8 @@ import { deepStrictEqual, match } from 'node:assert/strict'
 import { eachLook, press } from './looks.mjs'
 import { eventually, withServer } from './server.mjs'
 
-const tokens = { admin: {}, reader: { scopes: ['read'] }, blue: { tenants: ['blue'] }, held: { labels: { host: 'a' } } }
+const scopes = ['read', 'write', 'admin']
+const tokens = { admin: { scopes }, reader: { scopes: ['read'] }, blue: { scopes, tenants: ['blue'] }, held: { labels: { host: 'a' } } }
 const bearer = (name) => ({ Authorization: `Bearer the-token-of-${name}` })
 const as = (name) => ({ extraHTTPHeaders: bearer(name) })
 const files = {

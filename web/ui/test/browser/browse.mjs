@@ -245,7 +245,7 @@ export async function browseAsReader(s) {
   if (!process.env.BINARY) return
   const file = `${mkdtempSync(join(tmpdir(), 'varve-'))}/web.yml`
   writeFileSync(`${file}.token`, 'a-reader-token-of-the-test')
-  writeFileSync(file, 'tokens: [{name: reader, token_file: web.yml.token, scopes: [read]}]\n')
+  writeFileSync(file, 'tokens: [{name: reader, token_file: web.yml.token, scopes: [read, keys]}]\n')
   const headers = { Authorization: 'Bearer a-reader-token-of-the-test' }
   await withServer('global: {}\n', [`--web.config.file=${file}`], async (at) => {
     const page = await s.open({ at, extraHTTPHeaders: headers })

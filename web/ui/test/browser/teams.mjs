@@ -14,7 +14,7 @@ const entry = (name, more) => ({ name, sha256: createHash('sha256').update(name)
 export async function teams(s) {
   const folder = mkdtempSync(join(tmpdir(), 'varve-'))
   const file = join(folder, 'web.yml')
-  writeFileSync(file, JSON.stringify({ tokens: [entry('admin'), entry('a', { labels: { team: 'a' } })] }) + '\n')
+  writeFileSync(file, JSON.stringify({ tokens: [entry('admin', { scopes: ['read', 'write', 'admin'] }), entry('a', { labels: { team: 'a' } })] }) + '\n')
   try {
     await withServer('global: {}\n', [`--web.config.file=${file}`], (at) => walk(s, at))
   } finally {

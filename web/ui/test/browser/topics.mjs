@@ -3,7 +3,7 @@ import { choose, eachLook, press } from './looks.mjs'
 import { eventually, withServer } from './server.mjs'
 
 const markup = '<img src=x onerror=alert(1)>'
-const users = 'tokens:\n  - {name: operator, token_file: operator}\n  - {name: viewer, token_file: viewer, scopes: [read]}\n'
+const users = 'tokens:\n  - {name: operator, token_file: operator, scopes: [read, write, admin]}\n  - {name: viewer, token_file: viewer, scopes: [read, keys]}\n'
 const as = (name) => ({ extraHTTPHeaders: { Authorization: `Bearer a-token-of-the-${name}` } })
 
 async function ask(s, method, path, body) {
