@@ -16,6 +16,7 @@ services:
       VARVE_CONFIG_FILE: /etc/varve/compose/varve.yml
       VARVE_ALERTMANAGER_CONFIG_FILE: /etc/varve/compose/alertmanager.yml
       VARVE_BACKUP_TO: /backups
+      VARVE_WEB_PROTECTED_MODE: "false" # the port is published on 127.0.0.1 only; add users before you change that
     volumes:
       - ./contrib/compose:/etc/varve/compose:ro
       - ./docs/alerts.yml:/etc/varve/alerts.yml:ro
