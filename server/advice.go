@@ -25,7 +25,7 @@ func Advice(err error) string {
 		return "a newer version wrote the data folder: start that version again, or restore a copy made before the upgrade"
 	case errors.Is(err, join.ErrNotSpared):
 		return "start the other nodes, then this one. If most nodes are damaged, try varve check --repair. Else stop all, run varve cluster reset on a sound one, " +
-			`and start the others with empty folders. That may lose the last writes: see "Most nodes do not start" in docs/operating/DAMAGE.md`
+			`and start the others with empty folders. That may lose the last writes: see "Most nodes do not start" in docs/operating/CLUSTER-DAMAGE.md`
 	case errors.Is(err, kv.ErrCorrupt):
 		return "stored bytes are damaged: varve check --repair brings back what can be read, and keeps the damaged files (docs/operating/DAMAGE.md)"
 	case platform.Is(err, syscall.EADDRINUSE):

@@ -173,7 +173,7 @@ func (c *copying) keepsStore() bool { return c.node.known().KeepStore && c.node.
 func (c *copying) waitsFor(cause error, answers []answer) error {
 	if c.keepsStore() && noneWhole(answers, c.damaged) {
 		return fmt.Errorf("a whole copy of a member's store. No member has one, so this node keeps its own store "+
-			`(see "All nodes are damaged" in docs/operating/DAMAGE.md): %w`, cause)
+			`(see "All nodes are damaged" in docs/operating/CLUSTER-DAMAGE.md): %w`, cause)
 	}
 	return fmt.Errorf("a whole copy of a member's store: %w", cause)
 }

@@ -59,7 +59,7 @@ type repairReport struct {
 const (
 	adviceMember = "this folder belongs to a cluster. If the other nodes have a leader, start the node, which replaces what is damaged, " +
 		"or move the folder away and start it with an empty one. If most nodes are damaged, run varve cluster reset on a sound one " +
-		`(see "Most nodes do not start" in docs/operating/DAMAGE.md). --accept-loss repairs the folder without the lost data, and ends its vote. ` +
+		`(see "Most nodes do not start" in docs/operating/CLUSTER-DAMAGE.md). --accept-loss repairs the folder without the lost data, and ends its vote. ` +
 		"Use it to export from the folder, or before varve cluster reset if no node is sound"
 	adviceDisowned = "the repaired store differs from those of the other nodes, so it does not vote again: at its next start the node copies " +
 		"their data. If they are lost or damaged, run varve cluster reset to go on with this store"

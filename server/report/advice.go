@@ -44,7 +44,7 @@ var advice = map[string]string{
 		"See docs/operating/SHARD-FAILURES.md#detours",
 	"replacement":       "See in varve cluster status what the replacement waits for. See docs/operating/CLUSTER-FAILURES.md#a-move-or-a-replacement-waits",
 	"quarantine":        "Keep or delete the keys, at a node with web.enable-admin-api. See docs/operating/SHARD-FAILURES.md#keys-in-quarantine",
-	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md",
+	"upgrade":           "Finish the upgrade. See docs/operating/UPGRADING.md#upgrading-to-a-new-version",
 	"transactions-wait": "Bring back the shard that varve cluster status names. See docs/operating/SHARD-FAILURES.md#bring-a-shard-back",
 	"frail":             "Give each shard three nodes, in three zones. See docs/operating/CLUSTER-FAILURES.md#a-shard-has-too-few-nodes-or-zones",
 	"copies":            "Start or replace the nodes that have the copies. See docs/operating/CLUSTER-FAILURES.md#a-node-is-down",
