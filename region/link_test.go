@@ -64,7 +64,7 @@ func (r *rig) Write(line []byte) (int, error) {
 func (r *rig) options(name string) Options {
 	r.processes++
 	return Options{
-		Name: name, ID: func() string { return "id of " + name }, Process: r.processes, Ready: func() error { return nil },
+		Name: name, ID: func() string { return "id of " + name }, Process: r.processes,
 		Store: memkv.New(memkv.Options{}), Now: time.Now, Log: slog.New(slog.NewTextHandler(r, nil)),
 	}
 }
@@ -236,10 +236,8 @@ func TestARequestIsNeverSentTwice(t *testing.T) {
 }
 
 func TestWrongSettingsAreNamedOnceAMinute(t *testing.T) {
-	errOlder := errors.New("n2 runs an older version")
 	for want, change := range map[string]func(us *Options, eu *node){
 		"this is region ap, not us":        func(us *Options, _ *node) { us.Name = "ap" },
-		"n2 runs an older version":         func(us *Options, _ *node) { us.Ready = func() error { return errOlder } },
 		"connection refused":               func(_ *Options, eu *node) { eu.SetPeers(at("us", 3)) },
 		"is not the region.listen of a re": func(_ *Options, eu *node) { eu.SetPeers(map[string][]string{"us": {host(2) + ":7481"}}) },
 	} {

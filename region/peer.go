@@ -229,10 +229,7 @@ func (p *peer) ping() *contact {
 
 // pingAny tries each address once. It ends the calls under way if the last address fails.
 func (p *peer) pingAny(last *contact) *contact {
-	err := p.link.o.Ready()
-	if err != nil {
-		return &contact{err: err}
-	}
+	var err error
 	first := p.next.Load()
 	for i := range uint32(len(p.addresses)) {
 		index := (first + i) % uint32(len(p.addresses))

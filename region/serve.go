@@ -151,9 +151,6 @@ func (l *Link) serveEntered(ctx context.Context, out *call.Call) error {
 }
 
 func (l *Link) route(name string) (Route, error) {
-	if err := l.o.Ready(); err != nil {
-		return Route{}, fmt.Errorf("%w: %s", ErrUnavailable, err.Error())
-	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	r, known := l.routes[name]

@@ -213,7 +213,7 @@ func assembleKeys(ctx context.Context, b *base, believed func() time.Time) (keys
 	}
 	r := b.regions
 	return keys.Assemble(ctx, node, store, common, keys.Regions{
-		Link: r.link, Board: &r.board, Use: r.use, CopyTag: r.copyTag, SoleCopyTag: b.soleCopyTag(),
+		Link: r.link, Board: &r.board, CopyTag: r.copyTag, SoleCopyTag: b.soleCopyTag(),
 	})
 }
 

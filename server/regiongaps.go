@@ -64,7 +64,7 @@ func newCatchUp(store *regionStore, keeper *gaps.Keeper, forwarder *forward.Forw
 	}
 	b, n := store.b, store.b.node
 	o := catchup.Options{
-		Link: b.regions.link, Samples: store, Shard: store, Rows: b.rows, Ready: b.regions.use, Group: b.group,
+		Link: b.regions.link, Samples: store, Shard: store, Rows: b.rows, Group: b.group,
 		Sharing: store.peers, Hides: store.peers.Hides, Delivered: store.peers.Delivered, Flows: store.peers,
 		Now: n.options.Now, Random: n.options.Random, Log: n.log, Registerer: n.registry,
 		Gaps: keeper, Label: b.regionLabel().Name, Unflushed: b.db.Unflushed,

@@ -37,7 +37,7 @@ func newRegionSamples(b *base, keeper *gaps.Keeper, writes *writing, alerts *ale
 	_ = apply(b.config)
 	o := samples.Options{
 		Link: b.regions.link, Label: b.config.Cluster.Region.Label, Tenants: func() map[string][]string { return *tenants.Load() },
-		Group: b.group, Rows: b.rows, Own: b.store, Ready: b.regions.use, Gaps: keeper, Restored: b.origin.Time(),
+		Group: b.group, Rows: b.rows, Own: b.store, Gaps: keeper, Restored: b.origin.Time(),
 		Storage:  samples.Storage{Registry: b.known, Writes: writes.handler, Recognize: b.recognize, Appender: writes.appender},
 		Progress: func(peer string) (forward.Progress, bool) { return later.forwarder.Get().Progress(peer) },
 		Queues:   func() []forward.Status { return later.forwarder.Get().Status() },
@@ -109,9 +109,9 @@ func rulePeers(b *base, alerts *alerting, peers *samples.Service, catchUp *catch
 	return p
 }
 
-// localSource returns the source of samples that stay in this region. Its flag needs the data format of regions.
+// localSource returns the source of samples that stay in this region.
 func (b *base) localSource() series.Source {
-	if b.regions.link != nil && b.regions.use() == nil {
+	if b.regions.link != nil {
 		return series.FromLocal
 	}
 	return series.FromClient

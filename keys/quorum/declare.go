@@ -28,9 +28,6 @@ const (
 // Declare implements crdt.Service. It gives a new keyspace its ID and its nodes, which a later declaration keeps.
 // With force it accepts that the keyspace has lost keys.
 func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, force bool, store func(policy.Policy) error) error {
-	if err := s.options.Use(); err != nil {
-		return crdt.Refuse(crdt.ErrUnavailable, "copies cannot be declared yet: %v", err)
-	}
 	err := s.changePolicies(ctx, func() (err error) {
 		before, _, _ := s.options.Policies.Get(name) // A damaged one counts as absent.
 		if before.Copies > 0 {

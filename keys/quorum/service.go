@@ -37,9 +37,7 @@ type Options struct {
 	// CopyTag changes when the data folder is copied. Its rows may be older then, so they count as gone.
 	CopyTag string
 	// Cluster is nil on a single node, which holds each keyspace alone.
-	Cluster *Cluster
-	// Use returns nil once all nodes understand copies.
-	Use      func() error
+	Cluster  *Cluster
 	Policies *policy.Catalog
 	// Transactions is the store of the policies.
 	Transactions *txn.Store

@@ -221,9 +221,6 @@ func (s *Service) mark(ctx context.Context, ids []string) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	if err := s.options.Use(); err != nil {
-		return crdt.Refuse(crdt.ErrUnavailable, "copies cannot be deleted yet: %v", err)
-	}
 	ctx, cancel := context.WithTimeout(ctx, passWait)
 	defer cancel()
 	return s.options.Transactions.Update(ctx, "copies/deleted", func(tx *txn.Tx) error { return policy.MarkDeleted(tx, ids) })

@@ -36,7 +36,7 @@ func withIdle(t *testing.T, c *Cluster, test func(idle)) {
 		defer transactions.Close()
 		log := slog.New(slog.DiscardHandler)
 		s := New(rows, Options{
-			Name: "n1", Cluster: c, Use: func() error { return nil }, Policies: policy.NewCatalog(transactions, log),
+			Name: "n1", Cluster: c, Policies: policy.NewCatalog(transactions, log),
 			Transactions: transactions, Now: time.Now, Random: rand.Uint64, Log: log,
 		})
 		defer s.Close()

@@ -85,7 +85,7 @@ func (t *term) unheard(s *standing) (cuts []gap.Gap) {
 // settleBirth stores which peers are still awaited. The cuts of a removed one are stored as lost first.
 func (t *term) settleBirth(all []standing) error {
 	b := t.born()
-	if b.At == 0 || t.o.Ready() != nil {
+	if b.At == 0 {
 		return nil
 	}
 	var lost []gap.Gap

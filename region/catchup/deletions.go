@@ -250,9 +250,6 @@ func (t *term) checkRoom(tenant string) error {
 
 // sharers returns the peers that share a tenant, and those of which that is still open after a moment.
 func (s *Service) sharers(ctx context.Context, tenant string) []string {
-	if s.o.Ready() != nil { // No sample has passed yet.
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, 2*pause)
 	defer cancel()
 	for {

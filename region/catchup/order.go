@@ -30,7 +30,7 @@ func (m *merger) mayHaveResults(frame *series.Batch) bool {
 
 // AwaitCopies returns once the frames of a tenant that were under way are stored or given up. Any node may call it.
 func (s *Service) AwaitCopies(ctx context.Context, tenant string) {
-	if s.o.Ready() != nil || len(s.o.Link.Peers()) == 0 {
+	if len(s.o.Link.Peers()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callMax+landingMax)

@@ -212,9 +212,6 @@ func AlertMetrics() []string { return []string{"ALERTS", "ALERTS_FOR_STATE"} }
 // keepSchedules notes schedules between copies, so that they outlast the shard that has stored them.
 func (t *term) keepSchedules() {
 	for sleep.For(t.ctx, schedulesEvery) {
-		if t.o.Ready() != nil {
-			continue
-		}
 		for _, tenant := range sortedSet(t.o.Sharing.Named()) {
 			if _, err := t.recorded(t.ctx, tenant); err != nil {
 				break // A shard is away, which the status tells.

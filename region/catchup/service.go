@@ -120,9 +120,8 @@ type Options struct {
 	Cluster Cluster
 	Gaps    *gaps.Keeper
 	Label   string // region.label
-	// Rows is written through the log of Group, which is that of the samples, once Ready returns nil.
+	// Rows is written through the log of Group, which is that of the samples.
 	Rows       kv.Store
-	Ready      func() error
 	Group      lead.Group
 	Now        func() time.Time
 	Random     func() uint64

@@ -11,9 +11,6 @@ func timetableKey(tenant string) []byte { return rowKey(kindMark, "\x01"+tenant)
 
 // Records stores a schedule in this shard's timetable. No result on that schedule may be written before it returns nil.
 func (s *Service) Records(ctx context.Context, tenant string, one Schedule) error {
-	if s.o.Ready() != nil { // Some node knows no regions, so the results are history.
-		return nil
-	}
 	grown, err := s.extendTimetable(tenant, one)
 	if grown && err == nil { // A copy may be under way, and this shard may end before the next one.
 		ctx, cancel := context.WithTimeout(ctx, pause/2)

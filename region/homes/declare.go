@@ -74,9 +74,6 @@ func (s *Service) Declare(ctx context.Context, name string, p policy.Policy, for
 	if s.o.Link == nil {
 		return crdt.Refuse(crdt.ErrUnsupported, "regions needs the setting region.name on this server")
 	}
-	if err := s.o.Ready(); err != nil {
-		return crdt.Refuse(crdt.ErrUnavailable, "regions needs this version on all nodes: %v", err)
-	}
 	if err := s.declaring.take(ctx); err != nil {
 		return err
 	}

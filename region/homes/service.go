@@ -43,8 +43,6 @@ type Options struct {
 	Shards *Shards // nil on a single node
 	// CopyTag changes when the data folder is copied. Such a folder counts as restored.
 	CopyTag string
-	// Ready returns nil once all nodes know the rows of regions.
-	Ready func() error
 	// Conflicts is what the Store tells of its conflicts.
 	Conflicts *Conflicts
 	// Memory is charged for the requests that peers pass; nil bounds nothing.

@@ -47,8 +47,6 @@ type Options struct {
 	InFirstShard func() bool
 	// CopyTag changes when the data folder is copied. Such a folder counts as restored.
 	CopyTag string
-	// Ready returns nil once all nodes know the rows of regions.
-	Ready func() error
 	// Declare declares a keyspace unless it has another policy. Released is called when Refusal may refuse other keyspaces.
 	Declare  func(ctx context.Context, name string, p policy.Policy) error
 	Released func()
@@ -221,7 +219,7 @@ func (s *Service) note(ctx context.Context) (*progress, error) {
 	if came, gone := p.changes(declared); row != nil && !came && !gone && !p.unsure() && len(p.Owed)+len(s.due(p)) == 0 {
 		return nil, nil
 	}
-	if err := errors.Join(s.o.Ready(), s.o.Group.Barrier(ctx)); err != nil {
+	if err := s.o.Group.Barrier(ctx); err != nil {
 		return nil, err
 	}
 	return s.advance(ctx, nil, nil)

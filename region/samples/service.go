@@ -59,11 +59,10 @@ type Options struct {
 	// Tenants returns region.tenants, and Label is region.label.
 	Tenants func() map[string][]string
 	Label   string
-	// Group is the log of this shard's samples. Its leader may write to Rows once Ready returns nil.
+	// Group is the log of this shard's samples. Its leader may write to Rows.
 	Group   lead.Group
 	Rows    kv.Store
 	Own     kv.Store // this node's, past the logs
-	Ready   func() error
 	Cluster *Cluster // nil on a single node
 	Storage Storage
 	Gaps    *gaps.Keeper
@@ -175,9 +174,6 @@ func (s *Service) decides() bool {
 func (s *Service) refresh(ctx context.Context, edit func(*Sharing, Policy) error) (err error) {
 	s.turn <- struct{}{}
 	defer func() { <-s.turn }()
-	if err := s.o.Ready(); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, sharingFor)
 	defer cancel()
 	defer s.o.Group.View().OnChange(cancel)() // A new leader does not wait for the old one.
@@ -259,7 +255,7 @@ var errUnknown = errors.New("this node has yet to learn from the leader of shard
 func (s *Service) sharing() (*view, error) {
 	v := s.view.Load()
 	if v == nil || s.o.Now().Sub(v.at) > sharingFor {
-		return nil, cmp.Or(s.o.Ready(), errUnknown)
+		return nil, errUnknown
 	}
 	return v, nil
 }

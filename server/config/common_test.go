@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -61,21 +60,5 @@ func TestCommonSettingsOfOtherVersions(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(`{"retention.mood":"good"}`), &common); !errors.Is(err, ErrNewer) {
 		t.Errorf("an unknown setting: %v", err)
-	}
-}
-
-// Nodes of earlier versions stop at a setting that they do not know.
-func TestStoredSettingsNameTheGraceOnlyIfItIsSet(t *testing.T) {
-	for grace, named := range map[time.Duration]bool{24 * time.Hour: false, 0: true, time.Hour: true} {
-		c := Defaults()
-		c.Retention.Grace = grace
-		text, err := c.Common().Stored()
-		var read Common
-		if err == nil {
-			err = json.Unmarshal(text, &read)
-		}
-		if err != nil || read.Retention.Grace != grace || strings.Contains(string(text), GraceSetting) != named {
-			t.Errorf("%s: %s, %v", grace, text, err)
-		}
 	}
 }

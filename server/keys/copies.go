@@ -25,7 +25,7 @@ const singleSite = "single"
 func (v *values) copiesPart(regions *homes.Service, handler *part.Circle[kvapi.Handler]) (*quorum.Service, part.Part) {
 	n := v.node
 	o := quorum.Options{
-		Name: singleSite, ID: strconv.FormatUint(uint64(v.store.Origin), 10), Use: v.regions.Use, Policies: v.policies,
+		Name: singleSite, ID: strconv.FormatUint(uint64(v.store.Origin), 10), Policies: v.policies,
 		ScrubRate: signed(v.node.Config.Storage.ScrubRate), Believed: v.clock.Now, Now: n.Now, Random: n.Random, Log: n.Log,
 		Memory: v.node.Memory.Use("keyspaces"), Transactions: v.transactions,
 	}

@@ -59,8 +59,6 @@ type Store struct {
 type Regions struct {
 	Link  *region.Link // nil without a region
 	Board *region.Board
-	// Use returns nil if the rows of regions and quorums may be written.
-	Use func() error
 	// CopyTag changes when the data folder is copied. SoleCopyTag is the same, but empty in a cluster.
 	CopyTag, SoleCopyTag string
 }

@@ -35,7 +35,7 @@ func (v *values) regionKeysPart() (*homes.Service, part.Part) {
 		Family: keyspace.Regional, Now: n.Now, Units: v.units, Conflict: conflicts.Note, Memory: v.node.Memory.Use("keyspaces"),
 	})
 	o := homes.Options{
-		Link: link, Store: store, Policies: v.policies, Units: v.units, Group: v.own, Ready: v.regions.Use, Conflicts: conflicts,
+		Link: link, Store: store, Policies: v.policies, Units: v.units, Group: v.own, Conflicts: conflicts,
 		Memory: v.node.Memory.Use("keyspaces"), Log: n.Log, CopyTag: v.regions.SoleCopyTag,
 	}
 	if v.cluster != nil {
@@ -74,7 +74,7 @@ func (v *values) recallParts(
 		Declare: func(ctx context.Context, name string, p policy.Policy) error {
 			return handler.Get().Redeclare(homes.Recalled(ctx), name, p)
 		},
-		Ready: v.regions.Use, Released: spaces.FollowDatabases, DeclaredAt: regions.DeclaredAt,
+		Released: spaces.FollowDatabases, DeclaredAt: regions.DeclaredAt,
 		Now: v.node.Now, Log: v.node.Log,
 	})
 	v.regions.Board.Report(s.Report)

@@ -51,7 +51,7 @@ func Found(store kv.Store, c config.Common) error {
 }
 
 func setSettings(b *kv.Batch, c config.Common) error {
-	row, err := c.Stored()
+	row, err := json.Marshal(c)
 	if err == nil {
 		b.Set(settingsKey, row)
 	}
@@ -100,7 +100,7 @@ func (m *Member) OnSettings(f func()) {
 
 // Settle has all nodes obey c; this one has to lead.
 func (m *Member) Settle(ctx context.Context, c config.Common) error {
-	body, err := c.Stored()
+	body, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
