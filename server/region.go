@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"sync/atomic"
 
 	"github.com/valyala/fasthttp"
 
@@ -12,14 +11,11 @@ import (
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/copied"
-	"github.com/varve-db/varve/internal/feature"
-	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/region/samples"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/front"
-	"github.com/varve-db/varve/server/member"
 	"github.com/varve-db/varve/server/part"
 )
 
@@ -31,40 +27,18 @@ type regions struct {
 	sources *samples.Sources // likewise
 	board   region.Board
 	copyTag string // changes when the data folder is copied
-
-	member *member.Member // nil: the node is alone
-	store  *pebblekv.Store
-	raised atomic.Bool // the store's format
-}
-
-// use returns nil if the rows, record flags and entries of regions and quorums may be written. From
-// then on no older version opens the store, and the call costs two atomic loads.
-func (r *regions) use() error {
-	if r.member != nil {
-		if err := r.member.Use(feature.Regions); err != nil {
-			return err
-		}
-	}
-	if r.raised.Load() {
-		return nil
-	}
-	err := r.store.AllowRegions()
-	if err == nil {
-		r.raised.Store(true)
-	}
-	return err
 }
 
 // newRegions builds the link, so that the parts can add their routes and sections. It takes no port yet.
 func newRegions(b *base) *regions {
 	n := b.node
 	settings := b.config.Cluster.Region
-	r := &regions{member: b.common.member(), store: b.store, copyTag: b.noteCopy()}
+	r := &regions{copyTag: b.noteCopy()}
 	if settings.Name == "" {
 		return r
 	}
 	o := region.Options{
-		Name: settings.Name, ID: b.storeID, Process: n.options.Random() | 1, Ready: r.use, Store: b.store,
+		Name: settings.Name, ID: b.storeID, Process: n.options.Random() | 1, Store: b.store,
 		Now: n.options.Now, Log: n.log,
 	}
 	if c := b.common; c != nil {

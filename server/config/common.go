@@ -60,19 +60,6 @@ func (o Common) Values() map[string]string {
 // MarshalJSON implements json.Marshaler: an object of Values.
 func (o Common) MarshalJSON() ([]byte, error) { return json.Marshal(o.Values()) }
 
-// Stored returns the settings as stores and logs hold them. It leaves the default of
-// retention.grace out, so that nodes of earlier versions can read them.
-func (o Common) Stored() ([]byte, error) {
-	values := o.Values()
-	if !o.OwnGrace() {
-		delete(values, GraceSetting)
-	}
-	return json.Marshal(values)
-}
-
-// OwnGrace reports whether retention.grace differs from its default.
-func (o Common) OwnGrace() bool { return o.Values()[GraceSetting] != graceDefault }
-
 // Flaws returns the retention policies that do not fit the widths of windows and partitions.
 func (o Common) Flaws() []retention.Flaw {
 	p := o.Policy()
