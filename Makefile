@@ -114,7 +114,7 @@ ACCOUNTS ?= $(STORY_SEEDS) $(WORLD_SEEDS)
 OLDER    ?=
 FIRST    := b9fae1b
 # The newest release that a running cluster or region refuses.
-TOO_OLD  := 58a0f087
+TOO_OLD  := 1d86785d
 # The last release that a flood can kill: soak-flood opens the stores of its crash loops.
 UNBOUNDED := eb1560d7
 FLOOD    ?= .
