@@ -208,13 +208,6 @@ func (p *Prometheus) enable(feature string, at Omission) {
 			p.omitted = append(p.omitted, at)
 		}
 	}
-	_, converts := p.settings["otlp.convert-deltas"]
-	if _, stores := p.settings["otlp.native-deltas"]; stores && converts { // Release 0.4.0 starts with both.
-		delete(p.settings, "otlp.native-deltas")
-		at.Name = "--enable-feature=otlp-native-delta-ingestion"
-		at.Reason = "otlp-deltatocumulative converts the deltas"
-		p.omitted = append(p.omitted, at)
-	}
 }
 
 // Load reads the file and builds the node's Config. Varve's own settings, in the environment or in

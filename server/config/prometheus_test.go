@@ -52,10 +52,6 @@ func TestPrometheusFlagsAndFile(t *testing.T) {
 			line: "--no-storage.tsdb.wal-compression --enable-feature=exemplar-storage,old-ui,otlp-deltatocumulative",
 			want: "otlp.convert-deltas=true", omitted: "--storage.tsdb.wal-compression --enable-feature=old-ui",
 		},
-		{
-			line: "--enable-feature=otlp-native-delta-ingestion,otlp-deltatocumulative",
-			want: "otlp.convert-deltas=true", omitted: "--enable-feature=otlp-native-delta-ingestion",
-		},
 	} {
 		name := fmt.Sprintf("%s %q %s", c.line, c.file, c.env)
 		got, err := loadPrometheus(c.line, c.file, strings.Fields(c.env)...)
@@ -85,6 +81,7 @@ func TestPrometheusRefusals(t *testing.T) {
 		{line: "--storage.tsdb.retension.time=1y", want: "did you mean storage.tsdb.retention.time?"},
 		{line: "--storage.memory=1GiB", want: "set the variable VARVE_STORAGE_MEMORY"},
 		{line: "--web.listen-address=:1 --web.listen-address=:2", want: "given twice"},
+		{line: "--enable-feature=otlp-native-delta-ingestion,otlp-deltatocumulative", want: "exclude each other"},
 		{line: "--config.file --agent", want: "needs a value"},
 		{line: "--web.enable-admin-api=false", want: "accepts no value"},
 		{line: "--log.level=info --storage.tsdb.retention.time=long", want: `command line:2: --storage.tsdb.retention.time: "long" is not`},
