@@ -69,18 +69,14 @@ func TestStatusNamesSettingsThatAwaitARestart(t *testing.T) {
 }
 
 func TestSizeThatKeepsAlmostNothing(t *testing.T) {
-	n, reload := startReloadable(t, "--retention.size=50")
+	n, reload := startReloadable(t, "--retention.size=50GB")
 	n.writeAges("a", 6, 3, 0)
-	n.statusSays(true, "size-ignored", "50GB")
-	reload("--retention.size=60")
-	n.statusSays(true, "60GB")
 	n.counts("a", 30)
 
 	reload("--retention.size=50B")
 	n.stores(1)
 	const dropped = "retention.size=50B has dropped all samples before"
 	n.statusSays(true, `"size-keeps-little","severity":"warning"`, dropped)
-	n.statusSays(false, "size-ignored")
 	n.get(fmt.Sprint("/api/v1/query_why?query=a&time=", noon.Add(-3*day).Unix())).want(t, "why", 200, dropped)
 	if why := n.get("/api/v1/query_why?query=b").body; strings.Contains(why, dropped) {
 		t.Errorf("the size is blamed for the present: %s", why)

@@ -81,6 +81,5 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 		}
 		changes = append(changes, change)
 	}
-	c.Retention.ignoredSize = wanted.Retention.ignoredSize
 	return c, changes, c.Validate()
 }

@@ -22,8 +22,6 @@ type Retention struct {
 	Grace time.Duration
 	// Policies stand in the file only; nil: there are none.
 	Policies *retention.Rules
-
-	ignoredSize string // see retentionSizeValue
 }
 
 // GraceSetting is unknown to the first versions, which refuse a cluster's settings that have it.
@@ -49,13 +47,10 @@ func (c Config) RetentionWarnings() (all []string) {
 	return append(all, c.Slips()...)
 }
 
-// StrictRetention returns an error for each policy about windows that nobody makes, and for an
-// ignored size, if config.strict is set. Only check-config asks: a server starts with both.
+// StrictRetention returns an error for each policy about windows that nobody makes, if config.strict
+// is set. Only check-config asks: a server starts with such a policy.
 func (c Config) StrictRetention() error {
 	var errs []error
-	if c.Scrape.Strict {
-		errs = append(errs, c.Retention.IgnoredSize())
-	}
 	for _, f := range c.Common().Flaws() {
 		errs = append(errs, check(!c.Scrape.Strict || !f.Unmade, "%s:%d: %s; config.strict forbids such a policy", c.File, f.Line, f.Text))
 	}
@@ -66,8 +61,8 @@ func (r *Retention) settings() []Setting {
 	return []Setting{
 		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever.",
 			value: durationValue{&r.Time}},
-		{Name: "retention.size", Default: "0", Live: true, Help: "Disk space for all compacted samples. Above it, the oldest partitions are dropped. An unusually large drop waits for retention.grace. 0 sets no bound, and neither does a number below 1MiB without a unit.",
-			value: retentionSizeValue{sizeValue{&r.Size}, &r.ignoredSize}},
+		{Name: "retention.size", Default: "0", Live: true, Help: "Disk space for all compacted samples. Above it, the oldest partitions are dropped. An unusually large drop waits for retention.grace. 0 sets no bound. A number below 1MiB needs a unit.",
+			value: retentionSizeValue{sizeValue{&r.Size}}},
 		{Name: "retention.min-time", Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
 			value: durationValue{&r.TimeMin}},
 		{Name: GraceSetting, Default: graceDefault, Live: true, Help: "How long data stays on disk after retention is shortened, or before an unusually large drop for retention.size. Raise the retention within that time to keep the data. 0 drops it at once, and makes retention.size a hard bound.",

@@ -14,37 +14,20 @@ import (
 // bareSizeMin is the least retention.size that counts without a unit. A smaller number is more likely meant as MB or GB.
 const bareSizeMin = 1 << 20
 
-// retentionSizeValue sets no bound for such a number. Earlier releases accept it, so it must not stop a start.
-type retentionSizeValue struct {
-	sizeValue
-	ignored *string
-}
+// retentionSizeValue refuses such a number, which would keep almost nothing.
+type retentionSizeValue struct{ sizeValue }
 
 func (v retentionSizeValue) Set(s string) error {
-	*v.ignored = ""
-	if err := v.sizeValue.Set(s); err != nil {
-		return err
-	}
 	s = strings.TrimSpace(s)
 	if n, err := strconv.ParseFloat(s, 64); err == nil && n > 0 && n < bareSizeMin {
-		*v.p = 0
-		*v.ignored = s
+		return fmt.Errorf("%s has no unit, and %[1]s bytes would keep almost nothing: write it as %[1]sGB or %[1]sMB", s)
 	}
-	return nil
+	return v.sizeValue.Set(s)
 }
 
-// IgnoredSize returns why retention.size is not in force, or nil.
-func (r Retention) IgnoredSize() error {
-	return check(r.ignoredSize == "", "retention.size=%s has no unit, and %[1]s bytes would keep almost nothing, "+
-		"so Varve drops nothing for it: write it as %[1]sGB or %[1]sMB", r.ignoredSize)
-}
-
-// Slips names the settings that would keep far less than their writer has probably meant. All but the size are in force.
+// Slips names the settings that would keep far less than their writer has probably meant. They are in force.
 func (c Config) Slips() (all []string) {
 	const minutes = ": m means minutes, so write months as days, such as 180d"
-	if err := c.Retention.IgnoredSize(); err != nil {
-		all = append(all, err.Error())
-	}
 	if least := c.Retention.TimeMin; least > 0 && least < time.Hour {
 		all = append(all, fmt.Sprintf("retention.min-time is %s, which protects almost nothing%s", model.Duration(least), minutes))
 	}

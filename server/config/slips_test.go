@@ -12,9 +12,9 @@ func TestSettingsThatDestroyDataArePlausible(t *testing.T) {
 		size            uint64
 		refused, strict bool
 	}{
-		{file: "retention: {size: 50}", warning: "50GB", strict: true},
-		{file: "retention: {size: 0.5}", warning: "0.5GB", strict: true},
-		{file: "retention: {size: 500000}", warning: "500000MB", strict: true},
+		{file: "retention: {size: 50}", refused: true},
+		{file: "retention: {size: 0.5}", refused: true},
+		{file: "retention: {size: 500000}", refused: true},
 		{file: "retention: {size: 0}"},
 		{file: "retention: {size: 50B}", size: 50},
 		{file: "retention: {size: 1048576}", size: 1 << 20},

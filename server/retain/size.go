@@ -61,15 +61,9 @@ func (r *Retention) forcedDrop() string {
 		terminal.Bytes(f.Bytes), gap.TimeText(f.Start), gap.TimeText(f.End))
 }
 
-// Findings reports a retention.size that is not in force, that has dropped without its grace, or that keeps little.
+// Findings reports a retention.size that has dropped without its grace, or that keeps little.
 func (r *Retention) Findings() (all []health.Finding) {
 	const steps = " See docs/metrics/RETENTION.md#limit-the-size"
-	if err := r.o.Config().Retention.IgnoredSize(); err != nil {
-		all = append(all, health.Finding{
-			Part: "disk", Kind: "size-ignored", Severity: health.Warning, Link: "#/storage",
-			Text: fmt.Sprintf("The setting %v.", err), Advice: "Add the unit, and reload or restart." + steps,
-		})
-	}
 	if text := r.forcedDrop(); text != "" {
 		all = append(all, health.Finding{
 			Part: "disk", Kind: "retention-dropped", Severity: health.Warning, Link: "#/storage", Text: text,
