@@ -56,6 +56,7 @@ func (r *Ruler) Apply(s Settings) error {
 		}
 		files[f.Path] = loaded
 	}
+	dropRepeatedOwnAlerts(s.Files, files)
 	for _, pattern := range definition.Unmatched(s.Files) {
 		if s.ExpectEmptyFolders && definition.EmptyFolder(pattern) {
 			continue

@@ -57,7 +57,7 @@ func (p Parser) Files(patterns []string) []File {
 	if slices.Contains(patterns, HostAlerts) || slices.Contains(patterns, ServiceAlerts) {
 		files = append(files, p.builtin(targetRecordings), p.builtin(collectorRecordings))
 	}
-	return files
+	return withoutRepeatedOwnAlerts(patterns, files)
 }
 
 func hasWildcard(pattern string) bool { return strings.ContainsAny(pattern, "*?[") }
