@@ -58,7 +58,7 @@ test('the link to Applications depends on the metrics that it reads', () => {
 
 test('a panel without metrics is left out', () => {
   const titles = (content) => content.panels.map((p) => `${p.title}: ${p.styles.map((s) => s.name)}`)
-  expect(titles(hostWith(['system_cpu_load_average_1m', 'system_memory_usage_bytes']))).toEqual(['Key figures: State', 'Load: 1m', 'Memory: used'])
+  expect(titles(hostWith(['system_cpu_load_average_1m', 'system_memory_usage_bytes']))).toEqual(['Key figures: State,Memory', 'Load: 1m', 'Memory: used'])
   expect(allApplications({ served: [], outgoing: [] }).panels).toEqual([])
   expect(dashboards.earlier.panels.at(-1).title).toBe('Routes')
   expect(oneApplication({ served: [spans], outgoing: [spans] }).panels.at(-1).title).toBe('Outgoing calls')
