@@ -12,9 +12,17 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// IgnoredYAML names the part of a text that a reader of one YAML document would leave out: a repeated key, or a
-// further document with content. Files that were joined from parts have both. A syntax error in the first document
-// is left to the reader.
+// IgnoredError is a part of a YAML text that a reader of one document leaves out.
+type IgnoredError struct {
+	Line   int
+	Reason string
+}
+
+// Error names the line.
+func (e *IgnoredError) Error() string { return fmt.Sprintf("line %d: %s", e.Line, e.Reason) }
+
+// IgnoredYAML returns an *IgnoredError for a repeated key, or for a further document with content. Files that were
+// joined from parts have both. A syntax error in the first document is left to the reader.
 func IgnoredYAML(text []byte) error {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	var first yaml.Node
@@ -24,6 +32,20 @@ func IgnoredYAML(text []byte) error {
 	if err := RepeatedKey(&first); err != nil {
 		return err
 	}
+	return furtherDocument(text, decoder)
+}
+
+// SecondDocument is IgnoredYAML for a reader that handles repeated keys itself.
+func SecondDocument(text []byte) error {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	if decoder.Decode(new(yaml.Node)) != nil {
+		return nil
+	}
+	return furtherDocument(text, decoder)
+}
+
+// furtherDocument looks at what a decoder has left of its text.
+func furtherDocument(text []byte, decoder *yaml.Decoder) error {
 	for {
 		var document yaml.Node
 		err := decoder.Decode(&document)
@@ -32,11 +54,11 @@ func IgnoredYAML(text []byte) error {
 			return nil
 		case err != nil:
 			line, cause, _ := YAMLSyntax(text, err)
-			return fmt.Errorf("line %d: the text after the first YAML document is not read (%s): "+
-				"move it into the first document, or remove it", line, cause)
+			return &IgnoredError{line, "the text after the first YAML document is not read (" + cause + "): " +
+				"move it into the first document, or remove it"}
 		case !emptyDocument(&document):
-			return fmt.Errorf("line %d: a second YAML document begins here, and only the first is read: "+
-				"move its content into the first, and remove the ---", document.Line)
+			return &IgnoredError{document.Line, "a second YAML document begins here, and only the first is read: " +
+				"move its content into the first, and remove the ---"}
 		}
 	}
 }
@@ -50,7 +72,8 @@ func emptyDocument(document *yaml.Node) bool {
 	return root.Tag == "!!null" || root.Kind != yaml.ScalarNode && len(root.Content) == 0
 }
 
-// RepeatedKey names the first key that a mapping in or below node has twice. The YAML package does not check a Node.
+// RepeatedKey returns an *IgnoredError for the first key that a mapping in or below node has twice. The YAML package
+// does not check a Node.
 func RepeatedKey(node *yaml.Node) error {
 	if node.Kind == yaml.MappingNode {
 		lines := make(map[string]int, len(node.Content)/2)
@@ -61,7 +84,7 @@ func RepeatedKey(node *yaml.Node) error {
 				continue
 			}
 			if first, repeated := lines[key.Value]; repeated {
-				return fmt.Errorf("line %d: the key %q is repeated from line %d, and only one of them is read", key.Line, key.Value, first)
+				return &IgnoredError{key.Line, fmt.Sprintf("the key %q is repeated from line %d, and only one of them is read", key.Value, first)}
 			}
 			lines[key.Value] = key.Line
 		}
