@@ -20,6 +20,8 @@ type file struct {
 	groups []definition.Group
 	err    error
 	text   []byte // of a broken file; nil if it could not be read
+	// ignored is a part that is not read. It is reported like err, but the groups are those of the present text.
+	ignored error
 }
 
 // mayDefine reports whether a broken file may hold a rule of this name.
@@ -46,10 +48,13 @@ func (r *Ruler) Apply(s Settings) error {
 	defer r.mu.Unlock()
 	files := make(map[string]file, len(read))
 	for _, f := range read {
-		loaded := file{f.Groups, errors.Join(f.Errors...), f.Broken}
+		loaded := file{f.Groups, errors.Join(f.Errors...), f.Broken, f.Ignored}
 		if loaded.err != nil {
 			loaded.groups = r.files[f.Path].groups
 			r.env.Log.Error("rule file not loaded", "file", f.Path, "last_good_in_use", len(loaded.groups) > 0, "err", loaded.err)
+		}
+		if f.Ignored != nil {
+			r.env.Log.Error("rule file read in part", "file", f.Path, "reason", f.Ignored)
 		}
 		for _, warning := range f.Warnings {
 			r.env.Log.Warn("rule file read in part", "file", f.Path, "reason", warning)
@@ -109,6 +114,9 @@ func (r *Ruler) sourceErrorsLocked() map[series.TenantID][]status.SourceError {
 	for path, f := range r.files {
 		if f.err != nil {
 			broken[series.DefaultTenant] = append(broken[series.DefaultTenant], status.SourceError{File: path, Error: f.err.Error(), LastGoodInUse: len(f.groups) > 0})
+		} else if f.ignored != nil {
+			partial := status.SourceError{File: path, Error: f.ignored.Error(), Partial: true}
+			broken[series.DefaultTenant] = append(broken[series.DefaultTenant], partial)
 		}
 	}
 	if r.leading != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/relabel"
 	"go.yaml.in/yaml/v2"
+
+	"github.com/varve-db/varve/internal/intake"
 )
 
 // RenameRules are Prometheus's relabelling rules.
@@ -17,6 +19,9 @@ type RenameRules []*relabel.Config
 
 // ParseRenameRules reads a list of rules in YAML. The list may stand under one of the keys that a configuration has for it.
 func ParseRenameRules(text []byte) (rules RenameRules, err error) {
+	if err := intake.SecondDocument(text); err != nil {
+		return nil, err
+	}
 	if yaml.Unmarshal(text, new([]any)) == nil {
 		err = yaml.UnmarshalStrict(text, &rules)
 	} else {
@@ -30,7 +35,7 @@ func ParseRenameRules(text []byte) (rules RenameRules, err error) {
 		rules = slices.Concat(file.Target, file.Metric, file.Write)
 	}
 	if err != nil {
-		return nil, err
+		return nil, intake.ExplainYAML(text, err)
 	}
 	if len(rules) == 0 || slices.Contains(rules, nil) {
 		return nil, errors.New("the file has no rules, or an empty one")

@@ -36,7 +36,7 @@ func (p Parser) CheckFiles(patterns []string) []FileReport {
 	}
 	reports := make([]FileReport, len(files))
 	for i, f := range files {
-		report := FileReport{Path: f.Path, Groups: len(f.Groups), Errors: f.Errors, Warnings: f.Warnings}
+		report := FileReport{Path: f.Path, Groups: len(f.Groups), Errors: f.faults(), Warnings: f.Warnings}
 		for _, g := range f.Groups {
 			g = *replaced.Trim(&g)
 			if err := g.CheckReplacement(); err != nil {

@@ -47,9 +47,12 @@ func TestCheckFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	reports := Parser{}.CheckFiles([]string{filepath.Join(folder, "*"), path, filepath.Join(folder, "*.none"), filepath.Join(folder, "absent.yml")})
-	want := []string{"first YAML document", `label "size"`, `group "other" records elsewhere`, "a later rule records late", "same name and labels"}
+	want := []string{`label "size"`, `group "other" records elsewhere`, "a later rule records late", "same name and labels"}
 	if len(reports) != 2 || reports[0].Rules != 4 || len(reports[0].Warnings) != len(want) || !errors.Is(reports[1].Errors[0], os.ErrNotExist) {
 		t.Fatalf("%+v", reports)
+	}
+	if errs := reports[0].Errors; len(errs) != 1 || !strings.Contains(errs[0].Error(), "a second YAML document") {
+		t.Errorf("the errors are %v", errs)
 	}
 	for i, warning := range reports[0].Warnings {
 		if !strings.Contains(warning, want[i]) {

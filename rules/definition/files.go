@@ -18,6 +18,9 @@ type File struct {
 	Groups   []Group
 	Errors   []error
 	Warnings []string
+	// Ignored is a part of the text that is not read, such as a second YAML document. The file counts as broken,
+	// but its Groups are in force: to refuse them would lose more alerts.
+	Ignored error
 	// Broken is the text of a file that could be read and has errors.
 	Broken []byte
 }
@@ -93,17 +96,31 @@ func (p Parser) File(path string, content []byte) File {
 	if warning := PlaceholderWarning(text); warning != "" {
 		f.Warnings = append(f.Warnings, warning)
 	}
-	if objects == nil && err == nil && moreDocuments(text) {
-		f.Warnings = append(f.Warnings, "only the first YAML document is read: rules after --- are ignored")
+	if objects != nil {
+		f.Ignored = objects.ignored
+	} else if err == nil {
+		f.Ignored = intake.SecondDocument(text)
+	}
+	if f.Ignored != nil && p.WarnOfIgnored {
+		f.Warnings = append(f.Warnings, f.Ignored.Error())
+		f.Ignored = nil
 	}
 	return f
+}
+
+// faults returns all that makes a file broken.
+func (f File) faults() []error {
+	if f.Ignored == nil {
+		return f.Errors
+	}
+	return append(slices.Clip(f.Errors), f.Ignored)
 }
 
 // Errors joins the errors of all files, each with its path.
 func Errors(files []File) error {
 	var errs []error
 	for _, f := range files {
-		for _, err := range f.Errors {
+		for _, err := range f.faults() {
 			errs = append(errs, fmt.Errorf("%s: %w", f.Path, err))
 		}
 	}

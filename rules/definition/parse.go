@@ -73,6 +73,8 @@ type Parser struct {
 	Names model.ValidationScheme
 	// IgnoreUnknownFields accepts rule files with fields that Prometheus does not have.
 	IgnoreUnknownFields bool
+	// WarnOfIgnored reports an ignored part of a file as a warning, as Prometheus does, and not in File.Ignored.
+	WarnOfIgnored bool
 }
 
 // AnyExpression parses all PromQL that a server may have turned on. It is for clients, whose server has the last word.
@@ -223,7 +225,7 @@ func decode(content []byte) (_ Written, excused bool, _ error) {
 		err = errors.New("the text is empty: send a group with name and rules")
 	case err != nil:
 		err = explainDuration(text, intake.ExplainYAML(text, err))
-	case !sent.Groups.IsZero(), moreDocuments(text):
+	case !sent.Groups.IsZero(), intake.SecondDocument(text) != nil:
 		err = errors.New("send one group at a time, with name and rules at the top")
 	case len(sent.SourceTenants) > 0:
 		err = errors.New("source_tenants is not supported: a rule reads its own tenant")
@@ -297,21 +299,4 @@ func pairBytes(pairs map[string]string) (n int) {
 		n += len(name) + len(value)
 	}
 	return n
-}
-
-// moreDocuments reports whether a YAML document with content follows the first one.
-func moreDocuments(text []byte) bool {
-	if !bytes.Contains(text, []byte("\n---")) {
-		return false
-	}
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	for first := true; ; first = false {
-		var document yaml.Node
-		if err := decoder.Decode(&document); err != nil {
-			return !first && !errors.Is(err, io.EOF)
-		}
-		if !first && len(document.Content) > 0 && document.Content[0].Tag != "!!null" {
-			return true
-		}
-	}
 }

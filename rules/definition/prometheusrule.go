@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,7 @@ type manifest struct {
 	others   []string        // the kinds that were skipped
 	hasRules bool
 	warnings []string
+	ignored  error // the first repeated key that may hide rules
 }
 
 // readManifest collects the rule groups from all YAML documents in text. It returns nil and no error if the text does
@@ -79,12 +81,14 @@ func (m *manifest) addDocument(root *yaml.Node) error {
 	} else if isList {
 		objects = member(root, "items").Content
 	}
+	m.noteRepeatedKey(topKeys(root), hasKind(root, "List"))
 	for _, object := range objects {
 		kind := member(object, "kind").Value
 		// The items of a list such as PrometheusRuleList may omit their kind.
 		if kind == "" && isList {
 			kind = itemKind
 		}
+		m.noteRepeatedKey(resolved(object), kind == operatorKind || hasKind(object, operatorKind))
 		switch {
 		case kind == operatorKind:
 			if err := m.addRules(object); err != nil {
@@ -95,12 +99,62 @@ func (m *manifest) addDocument(root *yaml.Node) error {
 		case !isNull(member(member(object, "spec"), "groups")):
 			warning := fmt.Sprintf("line %d: the groups of a %s are ignored: change its kind to %s", object.Line, kind, operatorKind)
 			m.warnings = append(m.warnings, warning)
-			fallthrough
+			m.others = append(m.others, kind)
 		default:
+			if line := nestedRules(object); line > 0 {
+				warning := fmt.Sprintf("line %d: the rules inside a %s are ignored: move them into a %s of their own", line, kind, operatorKind)
+				m.warnings = append(m.warnings, warning)
+			}
 			m.others = append(m.others, kind)
 		}
 	}
 	return nil
+}
+
+// noteRepeatedKey looks for a repeated key in an object that may have rules. Other objects are not Varve's to judge.
+func (m *manifest) noteRepeatedKey(object *yaml.Node, mayHaveRules bool) {
+	if m.ignored != nil || !mayHaveRules {
+		return
+	}
+	if err := intake.RepeatedKey(object); err != nil {
+		m.ignored = fmt.Errorf("%w: if two objects were joined, put a line with --- between them", err)
+	}
+}
+
+// hasKind reports whether any key kind of an object ends in suffix. Objects that were joined without --- have several.
+func hasKind(object *yaml.Node, suffix string) bool {
+	for i := 0; object.Kind == yaml.MappingNode && i < len(object.Content); i += 2 {
+		if object.Content[i].Value == "kind" && strings.HasSuffix(object.Content[i+1].Value, suffix) {
+			return true
+		}
+	}
+	return false
+}
+
+// topKeys returns a copy of a mapping without its values.
+func topKeys(mapping *yaml.Node) *yaml.Node {
+	keys := &yaml.Node{Kind: yaml.MappingNode}
+	for i := 0; mapping.Kind == yaml.MappingNode && i < len(mapping.Content); i += 2 {
+		keys.Content = append(keys.Content, mapping.Content[i], &yaml.Node{})
+	}
+	return keys
+}
+
+// ruleText matches a rule file that is the value of a key, as in a ConfigMap.
+var ruleText = regexp.MustCompile(`(?ms)^"?groups"?:.*\bexpr"?:`)
+
+// nestedRules returns the line of the first rules somewhere inside an object, such as an OpenShift Template; 0 if it has none.
+func nestedRules(node *yaml.Node) int {
+	isRule := member(node, "kind").Value == operatorKind && !isNull(member(member(node, "spec"), "groups"))
+	if isRule || ruleText.MatchString(node.Value) {
+		return node.Line
+	}
+	for _, child := range node.Content {
+		if line := nestedRules(child); line > 0 {
+			return line
+		}
+	}
+	return 0
 }
 
 // addRules takes the groups of a PrometheusRule.

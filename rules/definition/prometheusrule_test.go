@@ -61,6 +61,7 @@ func TestAPrometheusRuleMeansItsGroups(t *testing.T) {
 func TestFilesOfKubernetesObjects(t *testing.T) {
 	const spec = `"metadata": {"name": "b"}, "spec": {"groups": [{"name": "general", "catch_up": true, "rules": []}]}`
 	const object = `{"kind": "PrometheusRule", ` + spec + `}`
+	block := func(name string) string { return "kind: PrometheusRule\nspec:\n  groups: [{name: " + name + "}]\n" }
 	for text, want := range map[string]string{
 		operatorRules + object: "[general b/general] [] []",
 		`{"kind": "List", "items": [{"kind": "Secret"}, ` + object + `]}`: "[general] [] []",
@@ -69,7 +70,17 @@ func TestFilesOfKubernetesObjects(t *testing.T) {
 		"{kind: List, items: []}":                                         "[] [] []",
 		"{kind: PrometheusRule, spec: {}}":                                "[] [] []",
 		operatorRules + "{kind: VMRule, spec: {groups: []}}":              "[general] [] [line 29: the groups of a VMRule are ignored",
-		"groups: [{name: first}]\n---\n" + object:                         "[first] [] [only the first YAML document is read",
+		"groups: [{name: first}]\n---\n" + object:                         "[first] [] [] line 2: a second YAML document",
+
+		block("a") + block("b"):                                                                      `[a] [] [] line 4: the key "kind" is repeated from line 1`,
+		block("a") + "---\nkind: Service\n" + block("b"):                                             `] line 6: the key "kind" is repeated from line 5`,
+		block("a") + "spec: {groups: [{name: b}]}":                                                   `[a] [] [] line 4: the key "spec" is repeated`,
+		"{kind: List, items: [" + object + "], items: [" + object + "]}":                             `[general] [] [] line 1: the key "items" is repeated`,
+		block("a") + "---\n{kind: Service, metadata: {a: 1, a: 2}}":                                  "[a] [] [] <nil>",
+		block("a") + "---\n{kind: CustomResourceDefinition, spec: {names: {kind: PrometheusRule}}}":  "[a] [] [] <nil>",
+		block("a") + "---\n{kind: Template, objects: [" + object + "]}":                              "[a] [] [line 5: the rules inside a Template are ignored",
+		block("a") + "---\n{kind: List, items: [{kind: List, items: [" + object + "]}]}":             "[a] [] [line 5: the rules inside a List are ignored",
+		block("a") + "---\n" + `{kind: ConfigMap, data: {a.yml: "groups:\n- rules:\n  - expr: up"}}`: "the rules inside a ConfigMap",
 
 		"kind: Service\n---\nkind: ConfigMap":                            "[] [the file has no PrometheusRule, only the kinds ConfigMap, Service]",
 		"{kind: PrometheusRule, metadata: {name: a}, spec: {group: []}}": `[] [line 1: the PrometheusRule "a" needs a spec with the list groups`,
@@ -85,7 +96,7 @@ func TestFilesOfKubernetesObjects(t *testing.T) {
 		for _, g := range f.Groups {
 			names = append(names, g.Name)
 		}
-		if got := fmt.Sprint(names, f.Errors, f.Warnings); !strings.Contains(got, want) {
+		if got := fmt.Sprint(names, f.Errors, f.Warnings, f.Ignored); !strings.Contains(got, want) {
 			t.Errorf("%s\ngot  %s\nwant %s", text, got, want)
 		}
 	}
@@ -103,4 +114,11 @@ func FuzzPrometheusRule(f *testing.F) {
 			t.Errorf("plain   %+v\nwrapped %+v", plain.Groups, wrapped.Groups)
 		}
 	})
+}
+
+func TestAnIgnoredPartCanBeOnlyAWarning(t *testing.T) {
+	f := Parser{WarnOfIgnored: true}.File("f", []byte("groups: [{name: a}]\n---\ngroups: [{name: b}]"))
+	if len(f.Groups) != 1 || len(f.Warnings) != 1 || Errors([]File{f}) != nil {
+		t.Errorf("%+v", f)
+	}
 }

@@ -20,6 +20,8 @@ type SourceError struct {
 	File          string `json:"file"`
 	Error         string `json:"error"`
 	LastGoodInUse bool   `json:"lastGoodInUse"`
+	// Partial says that only a part of the file is ignored, and its other rules run.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // Group is a rule group after its last round. Durations are seconds.

@@ -82,6 +82,9 @@ func readFile(path string) (f file, err error) {
 	if err == nil {
 		err = intake.ExplainYAML(text, yaml.UnmarshalStrict(text, &f))
 	}
+	if err == nil {
+		err = intake.SecondDocument(text)
+	}
 	f.Interval = cmp.Or(f.Interval, model.Duration(time.Minute))
 	return f, err
 }

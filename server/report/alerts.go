@@ -39,7 +39,7 @@ func (a firingAlert) severity() health.Severity {
 
 // listedRules is what the report reads of /api/v1/rules.
 type listedRules struct {
-	SourceErrors []struct{ File, Error string }
+	SourceErrors []sourceError
 	Groups       []struct {
 		Name, Waiting string
 		Lag, Interval float64
@@ -49,6 +49,12 @@ type listedRules struct {
 			Alerts                        []firingAlert
 		}
 	}
+}
+
+// sourceError is a broken rule file. If it is Partial, its other rules run.
+type sourceError struct {
+	File, Error string
+	Partial     bool
 }
 
 func (l *line) alerts(ctx context.Context) {
@@ -102,8 +108,12 @@ func (l *line) alerts(ctx context.Context) {
 	if len(behind) > 0 {
 		l.say(health.Warning, "rules-lag", "%s far behind", readable.Counted(len(behind), "rule group")).Details = details(behind...)
 	}
+	failure := "cannot be loaded"
+	if slices.ContainsFunc(data.SourceErrors, func(e sourceError) bool { return e.Partial }) {
+		failure += " in full"
+	}
 	for _, broken := range data.SourceErrors {
-		f := l.say(health.Warning, "rules-fail", "%s cannot be loaded", readable.Counted(len(data.SourceErrors), "rule file"))
+		f := l.say(health.Warning, "rules-fail", "%s %s", readable.Counted(len(data.SourceErrors), "rule file"), failure)
 		f.Details = details(broken.File + ": " + broken.Error)
 		f.Link = "#/rules"
 	}

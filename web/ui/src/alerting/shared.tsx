@@ -75,12 +75,17 @@ export function RuleErrors({ rule }: { rule: Rule }) {
   )
 }
 
+function outcome(e: SourceError) {
+  if (e.partial) return 'loaded only in part.'
+  return `did not load. ${e.lastGoodInUse ? 'Its last good version is in use.' : 'Its rules are not evaluated.'}`
+}
+
 export function SourceErrors({ errors = [] }: { errors?: SourceError[] }) {
   return (
     <>
       {errors.map((e) => (
         <div class="problem" role="alert">
-          <b>{visible(e.file)} did not load. {e.lastGoodInUse ? 'Its last good version is in use.' : 'Its rules are not evaluated.'}</b>
+          <b>{visible(e.file)} {outcome(e)}</b>
           <span>{visible(e.error)}</span>
         </div>
       ))}

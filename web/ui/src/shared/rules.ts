@@ -28,7 +28,7 @@ export interface Group {
   late?: boolean; missedEvaluations?: number; slowestRule?: string; lastError?: string; source?: string
   queryOffset?: number; limit?: number
 }
-export interface SourceError { file: string; error: string; lastGoodInUse: boolean }
+export interface SourceError { file: string; error: string; lastGoodInUse: boolean; partial?: boolean }
 export interface RuleList { groups: Group[]; sourceErrors?: SourceError[]; defaults?: { dialect?: Dialect } }
 
 // Listed is an alerting rule with those of its alerts that match a search.
