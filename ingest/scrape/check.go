@@ -29,6 +29,8 @@ type Finding struct {
 	Text string
 	// Doubt marks what may be intended, such as a target file that is written later.
 	Doubt bool
+	// Ignored marks a part of a file that is not read, which nobody intends.
+	Ignored bool
 }
 
 // invalidTargetsMax bounds the findings about single targets of one job.
@@ -194,7 +196,10 @@ func (k *checker) targetFiles(pattern string) {
 	for _, path := range paths {
 		groups, err := filesd.Read(path)
 		k.fail("file_sd_configs", err)
-		if err == nil {
+		if filesd.Partial(err) {
+			k.found[len(k.found)-1].Ignored = true
+		}
+		if err == nil || filesd.Partial(err) {
 			k.targets(path, groups)
 		}
 	}

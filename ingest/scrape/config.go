@@ -28,6 +28,7 @@ type loadedFile struct {
 	jobFiles       []string      // scrape_config_files
 	ownJobs        int           // how many jobs, from the first, the main file has
 	late           time.Duration // see AcceptLate
+	warnOfIgnored  bool          // see WarnOfIgnored
 }
 
 // Keys lists the top-level keys of a configuration file that Parse reads.
@@ -170,6 +171,13 @@ func (c Config) LimitBodies(bytes uint64) {
 func (c Config) AcceptLate(window time.Duration) {
 	if c.loaded != nil {
 		c.loaded.late = window
+	}
+}
+
+// WarnOfIgnored lets an ignored part of a target file be no failure of its job, as in Prometheus. The log names the part.
+func (c Config) WarnOfIgnored() {
+	if c.loaded != nil {
+		c.loaded.warnOfIgnored = true
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/varve-db/varve/internal/filesd"
 )
 
 // Cause says which part of a job has failed.
@@ -91,8 +93,12 @@ func (s *Scraper) Failures() (all []Failure) {
 		add(CauseJob, e.reload)
 		add(CauseTarget, e.target)
 		add(CauseDiscovery, s.discoveryErrors.first(job.ServiceDiscoveryConfigs))
-		if err := s.files.Err(job.ServiceDiscoveryConfigs); err != nil {
+		switch err := s.files.Err(job.ServiceDiscoveryConfigs); {
+		case err == nil:
+		case !filesd.Partial(err):
 			add(CauseFile, "a target file cannot be read, its last targets stay: "+err.Error())
+		case !j.config.loaded.warnOfIgnored:
+			add(CauseFile, "a target file is read only in part: "+err.Error())
 		}
 	}
 	return all

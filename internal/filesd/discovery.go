@@ -122,11 +122,13 @@ func (d *discoverer) refresh(ctx context.Context, to chan<- []*targetgroup.Group
 		}
 		for _, path := range paths {
 			groups, err := Read(path)
-			if err != nil {
+			if Partial(err) {
+				d.log.Warn("target file read in part", "path", path, "err", err)
+			} else if err != nil {
 				files[path] = d.failed(path, err)
 				continue
 			}
-			state := fileState{groups: len(groups)}
+			state := fileState{groups: len(groups), err: err}
 			if info, err := os.Stat(path); err == nil {
 				state.modified = info.ModTime()
 			}

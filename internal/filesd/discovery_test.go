@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/discovery"
 	"github.com/prometheus/prometheus/discovery/file"
+	"github.com/prometheus/prometheus/discovery/targetgroup"
 	"golang.org/x/text/encoding/unicode"
 )
 
@@ -124,5 +125,25 @@ func follow(t *testing.T, registry *prometheus.Registry, status *Status, configs
 		case <-time.After(20 * time.Millisecond):
 		}
 		return strings.Join(found, " ")
+	}
+}
+
+func TestASecondDocumentIsReportedAndTheFirstStays(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "t.yml")
+	save(t, path, "- targets: [a:1]\n---\n- targets: [b:1]\n")
+	d := discoverer{config: config{patterns: []string{path}}, log: slog.New(slog.DiscardHandler), status: NewStatus(nil)}
+	updates := make(chan []*targetgroup.Group, 1)
+	d.refresh(t.Context(), updates)
+	err := d.status.Err(discovery.Configs{&file.SDConfig{Files: []string{path}}})
+	if groups := <-updates; len(groups) != 1 || !Partial(err) || !strings.Contains(err.Error(), "t.yml: line 2: a second YAML document") {
+		t.Errorf("%v, %v", groups, err)
+	}
+}
+
+func TestATabIsExplained(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "t.yml")
+	save(t, path, "- targets:\n\t- a:1\n")
+	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), "line 2: the line is indented with a tab") {
+		t.Error(err)
 	}
 }

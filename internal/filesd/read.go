@@ -25,7 +25,8 @@ const expected = `write a list such as [{"targets": ["host:port"], "labels": {"n
 // goType ends an error of the YAML package.
 var goType = regexp.MustCompile(` (into|in type) .*`)
 
-// Read returns the target groups of a file. Its errors name the file.
+// Read returns the target groups of a file. Its errors name the file. If only a part of the file is ignored, such as
+// a second YAML document, it returns the other groups with an error for which Partial holds.
 func Read(path string) ([]*targetgroup.Group, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -40,6 +41,11 @@ func Read(path string) ([]*targetgroup.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	if !isJSON(path) {
+		if ignored := intake.SecondDocument(content); ignored != nil {
+			err = fmt.Errorf("%s: %w", path, ignored)
+		}
+	}
 	for i, g := range groups {
 		g.Source = source(path, i)
 		if g.Labels == nil {
@@ -47,11 +53,16 @@ func Read(path string) ([]*targetgroup.Group, error) {
 		}
 		g.Labels[pathLabel] = model.LabelValue(path)
 	}
-	return groups, nil
+	return groups, err
 }
 
+// Partial reports whether an error of Read leaves the groups of the file in use.
+func Partial(err error) bool { return errors.As(err, new(*intake.IgnoredError)) }
+
+func isJSON(path string) bool { return strings.EqualFold(filepath.Ext(path), ".json") }
+
 func parse(path string, content []byte) (groups []*targetgroup.Group, err error) {
-	if strings.EqualFold(filepath.Ext(path), ".json") {
+	if isJSON(path) {
 		err = json.Unmarshal(content, &groups)
 	} else {
 		err = yamlv2.UnmarshalStrict(content, &groups)
@@ -68,6 +79,9 @@ func parse(path string, content []byte) (groups []*targetgroup.Group, err error)
 	}
 	if err != nil && strings.HasPrefix(err.Error(), "json: unknown field") {
 		return nil, fmt.Errorf("%w: %s", err, expected)
+	}
+	if err != nil && strings.HasPrefix(err.Error(), "yaml: ") {
+		return nil, intake.ExplainYAML(content, err)
 	}
 	if err == nil && slices.Contains(groups, nil) {
 		err = errors.New("the list has an empty entry")

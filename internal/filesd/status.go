@@ -1,6 +1,7 @@
 package filesd
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -56,8 +57,9 @@ func (s *Status) Register() error { return s.RegisterMetrics() }
 // Unregister implements discovery.DiscovererMetrics.
 func (s *Status) Unregister() { s.UnregisterMetrics() }
 
-// Err returns the error of the first file of configs that cannot be read at present.
-func (s *Status) Err(configs discovery.Configs) error {
+// Err returns the error of the first file of configs that cannot be read at present. Without one, it returns that of
+// the first file that is read in part.
+func (s *Status) Err(configs discovery.Configs) (partial error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range configs {
@@ -67,13 +69,15 @@ func (s *Status) Err(configs discovery.Configs) error {
 				continue
 			}
 			for _, path := range slices.Sorted(maps.Keys(files)) {
-				if err := files[path].err; err != nil {
+				err := files[path].err
+				if err != nil && !Partial(err) {
 					return err
 				}
+				partial = cmp.Or(partial, err)
 			}
 		}
 	}
-	return nil
+	return partial
 }
 
 // Describe implements prometheus.Collector.
