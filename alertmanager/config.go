@@ -25,6 +25,7 @@ type Config struct {
 	file      *config.Config
 	templates *template.Template
 	digest    [sha256.Size]byte
+	faults    []TemplateFault
 }
 
 // Digest is equal for configurations with the same content, templates and secrets.
@@ -48,7 +49,7 @@ func Parse(text []byte, dir string) (*Config, error) {
 	}
 	setDirectory(file, dir)
 	c := &Config{file: file, digest: digest(text, dir, file.Templates)}
-	if c.templates, err = template.FromGlobs(file.Templates); err != nil {
+	if err := c.readTemplates(text); err != nil {
 		return nil, fmt.Errorf("parse templates: %w", err)
 	}
 	if _, err := c.build(Options{}.withDefaults()); err != nil {
@@ -104,7 +105,7 @@ type routing struct {
 func (c *Config) build(o Options) (*routing, error) {
 	templates := *c.templates
 	templates.ExternalURL = o.ExternalURL
-	r := &routing{Config: Config{c.file, &templates, c.digest}, receivers: map[string][]notify.Integration{}}
+	r := &routing{Config: Config{c.file, &templates, c.digest, c.faults}, receivers: map[string][]notify.Integration{}}
 	r.pauses = map[string]time.Duration{}
 	dispatch.NewRoute(c.file.Route, nil).Walk(func(route *dispatch.Route) {
 		r.receivers[route.RouteOpts.Receiver] = nil
@@ -117,7 +118,7 @@ func (c *Config) build(o Options) (*routing, error) {
 		if _, used := r.receivers[named.Name]; !used {
 			continue
 		}
-		integrations, err := receiver.BuildReceiverIntegrations(named, r.templates, o.Log, o.HTTP...)
+		integrations, err := receiver.BuildReceiverIntegrations(withFittedMessages(named), r.templates, o.Log, o.HTTP...)
 		if err != nil {
 			return nil, fmt.Errorf("receiver %q: %w", named.Name, err)
 		}

@@ -13,6 +13,7 @@
 // Concurrency: the methods of a Service may be called together. Locks are taken in the
 // order Service.mu, alertStore.mu, journal.mu.
 // Read service.go first, then pipeline.go, which has the steps of one notification.
+// templates.go reads and checks templates, and longpages.go keeps messages within their receivers' limits.
 // deputy.go has those of a further shard that notifies while the first one is away.
 // leaderless.go notifies from a node whose cluster has no leader.
 package alertmanager

@@ -30,7 +30,8 @@ func (s *Service) Test(ctx context.Context, name string) (delivery.Receiver, err
 	if err != nil {
 		return delivery.Receiver{}, err
 	}
-	integrations, err := t.pipeline.Load().routing.integrations(name, s.options)
+	routing := t.pipeline.Load().routing
+	integrations, err := routing.integrations(name, s.options)
 	if err != nil {
 		return delivery.Receiver{}, err
 	}
@@ -38,7 +39,11 @@ func (s *Service) Test(ctx context.Context, name string) (delivery.Receiver, err
 	var sending sync.WaitGroup
 	for n, i := range integrations {
 		sending.Go(func() {
-			err := s.sendTest(ctx, name, &i)
+			// Slack's sender delivers an empty text in place of a template that fails.
+			err := routing.templateError(name, i.String())
+			if err == nil {
+				err = s.sendTest(ctx, name, &i)
+			}
 			result.Integrations[n].Name = i.String()
 			result.Integrations[n].Record(delivery.Reason(err), 0)
 			if err != nil {
@@ -67,7 +72,7 @@ func (r *routing) integrations(name string, o Options) ([]notify.Integration, er
 			continue
 		}
 		once := append(slices.Clone(o.HTTP), commonconfig.WithKeepAlivesDisabled())
-		list, err := receiver.BuildReceiverIntegrations(named, r.templates, o.Log, once...)
+		list, err := receiver.BuildReceiverIntegrations(withFittedMessages(named), r.templates, o.Log, once...)
 		if err != nil {
 			o.Log.Warn("test notification failed", "receiver", name, "err", err)
 			return nil, fmt.Errorf("set up the receiver %q: %s", name, delivery.Reason(err))
