@@ -36,7 +36,8 @@ of jobs that cannot work, and of retention policies that do not fit downsample.w
 --config.strict turns these warnings into errors. Two others always stay warnings: alerting
 rules without an Alertmanager, and rules that look further back than the retention.
 With CHECK_CONFIG_MISSING_FILES=warn in the environment, a file that the settings name and
-that does not exist is a warning too. Exits with 1 after an error.
+that does not exist is a warning too. A missing template, a repeated key and a second YAML
+document are errors. Exits with 1 after an error.
 `
 
 func (p *program) checkConfigCommand() *cobra.Command {
@@ -103,9 +104,7 @@ func (p *program) checkConfig(flags []string) error {
 	if err != nil {
 		return err
 	}
-	for _, omitted := range c.Omitted() {
-		fmt.Fprintf(&report, "warning: %s\n", omitted)
-	}
+	omittedErr := checkOmitted(&report, c, missing)
 	idle := slices.Concat(c.Backup.Warnings(), c.Archive.Warnings(), c.Scrape.Forward.Warnings())
 	for _, warning := range slices.Concat(c.RetentionWarnings(), idle, secretWarnings(c)) {
 		fmt.Fprintf(&report, "warning: %s\n", warning)
@@ -122,7 +121,7 @@ func (p *program) checkConfig(flags []string) error {
 	if webErr != nil && missing.excuse(webErr) == nil {
 		c.Web.ConfigFile, webErr = "", nil // It is neither valid nor wrong.
 	}
-	if err = errors.Join(c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
+	if err = errors.Join(omittedErr, c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
 		report.WriteString(describeValid(c))
 		for _, entry := range gate.WithoutKeys() {
 			fmt.Fprintf(&report, "note: %s: %s lacks the scope keys, so it cannot use keys, documents or topics\n", c.Web.ConfigFile, entry)
@@ -132,6 +131,19 @@ func (p *program) checkConfig(flags []string) error {
 	return errors.Join(err, writeErr)
 }
 
+// checkOmitted warns of the parts that are left out, and returns as errors those that cannot be intended.
+func checkOmitted(report io.Writer, c config.Config, missing missingFiles) error {
+	var errs []error
+	for _, omitted := range c.Omitted() {
+		if omitted.FailsCheck && !missing.excuses(omitted.Reason) {
+			errs = append(errs, errors.New(omitted.String()))
+		} else {
+			fmt.Fprintf(report, "warning: %s\n", omitted)
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // checkScraping warns of jobs that would scrape nothing. With config.strict it returns
 // as errors what cannot be intended.
 func checkScraping(report io.Writer, c config.Config, missing missingFiles) error {
@@ -139,7 +151,7 @@ func checkScraping(report io.Writer, c config.Config, missing missingFiles) erro
 	var errs []error
 	var warnings []config.Omission
 	for _, fault := range faults {
-		if c.Scrape.Strict && !missing.excuses(fault.Reason) {
+		if (c.Scrape.Strict || fault.FailsCheck) && !missing.excuses(fault.Reason) {
 			errs = append(errs, errors.New(fault.String()))
 		} else {
 			warnings = append(warnings, fault)

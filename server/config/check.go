@@ -16,6 +16,7 @@ func (c Config) CheckScraping() (faults, doubts []Omission) {
 			o = c.place(Omission{Name: alertmanagersName(f.Set)})
 		}
 		o.Reason = f.Text
+		o.FailsCheck = f.Ignored
 		switch {
 		case !f.Doubt:
 			faults = append(faults, o)

@@ -21,6 +21,9 @@ type Omission struct {
 	File   string `json:"file"`
 	Line   int    `json:"line"`
 	Reason string `json:"reason"`
+	// FailsCheck marks a mistake that varve check-config refuses even without config.strict.
+	// A server starts in spite of it, since to stop would lose more.
+	FailsCheck bool `json:"-"`
 }
 
 // String says where the part stands and why it is left out.

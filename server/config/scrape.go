@@ -36,6 +36,7 @@ type Scrape struct {
 	places  *omissions   // of all jobs and sets of Alertmanagers, without reasons
 
 	placeholders string // a warning in each line, which keeps Config comparable
+	asPrometheus bool   // An ignored part of a file is only a warning.
 }
 
 func (s *Scrape) settings() []Setting {
@@ -93,6 +94,9 @@ func (s *Scrape) readJobs(path string, document []byte) error {
 		return err
 	}
 	s.Jobs, err = scrape.Parse(text, filepath.Dir(path), s.readJobFile)
+	if s.asPrometheus {
+		s.Jobs.WarnOfIgnored()
+	}
 	var included *scrape.FileError
 	if errors.As(err, &included) {
 		return atLines(included.Path, included.Err)
@@ -106,7 +110,7 @@ func (s *Scrape) readJobFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, err = readDocument(path, text); err != nil {
+	if text, err = s.readAll(path, text); err != nil {
 		return nil, err
 	}
 	return s.prune(path, text)

@@ -61,6 +61,8 @@ type yamlWalk struct {
 	sets    []string // settings that may be written as a list
 	tables  []string // settings that may be written as a mapping of lists
 	errs    []error
+
+	listsSeen []string
 }
 
 func (w *yamlWalk) fail(n *yaml.Node, format string, args ...any) {
@@ -90,7 +92,10 @@ func (w *yamlWalk) mapping(prefix string, n *yaml.Node) {
 			w.setting(name, key, val)
 		case w.isSection(name):
 			w.mapping(name, val)
+		case slices.Contains(w.listsSeen, name): // once nested, and once with a dot
+			w.fail(key, "%q is set twice", name)
 		case slices.Contains(w.lists, name):
+			w.listsSeen = append(w.listsSeen, name)
 		case name == FileSetting:
 			w.fail(key, "%s cannot be set in the file itself", FileSetting)
 		default:
