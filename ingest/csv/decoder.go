@@ -80,6 +80,9 @@ type Decoder struct {
 	headerRow  int    // the last row that has repeated it
 	cells      splitter
 
+	clockHasOffset bool  // A column of times of day says their zone.
+	firstRow       error // what is wrong with the first row as data, while that row counts as a header and none has followed
+
 	labels  []label
 	samples []sample
 }
@@ -110,6 +113,10 @@ func (d *Decoder) Begin(o Options) {
 	d.headerRow = 0
 	d.cells.delimiter = o.Delimiter
 	d.cells.timeless = !o.Annotated && !slices.ContainsFunc(o.Columns, func(c Column) bool { return c.Kind == Time })
+	d.clockHasOffset = slices.ContainsFunc(o.Columns, func(c Column) bool {
+		return strings.Contains(c.moment.layout, "07") && !strings.Contains(c.moment.layout, "06")
+	})
+	d.firstRow = nil
 	d.table = annotated{}
 	d.units = nil
 }
@@ -123,6 +130,7 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	if d.rows <= d.o.Skip || len(bytes.TrimSpace(line)) == 0 {
 		return nil
 	}
+	d.firstRow = nil
 	cells, err := d.cells.split(line)
 	if err != nil {
 		return err
@@ -130,8 +138,12 @@ func (d *Decoder) Line(dst *series.Batch, line []byte) error {
 	if d.o.Annotated {
 		return d.annotatedLine(dst, cells)
 	}
-	if d.rows == 1 && d.named(cells) {
+	if d.rows == 1 && d.named(cells) && !d.nearlyData(cells) {
+		_, d.firstRow = d.read(cells)
 		return nil
+	}
+	if d.rows == 1 && d.lostLineEnds(cells) {
+		return fmt.Errorf("%w: it looks like several rows without their line ends, which curl -d removes: use --data-binary", ErrMalformed)
 	}
 	if d.o.Width > 0 && len(cells) > d.o.Width && !blank(cells[d.o.Width:]) {
 		if err := d.surplus(line, cells); err != nil {
@@ -335,8 +347,13 @@ func (d *Decoder) moment(all []time.Time) (int64, error) {
 	if day.Year() == 0 { // layouts without a year
 		day, clock = clock, day
 	}
+	zone := day.Location()
+	if d.clockHasOffset {
+		_, offset := clock.Zone()
+		zone = time.FixedZone("", offset)
+	}
 	year, month, date := day.Date()
-	return d.millis(time.Date(year, month, date, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), day.Location())), nil
+	return d.millis(time.Date(year, month, date, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), zone)), nil
 }
 
 // millis returns the timestamp of a row, and records what the timestamp cannot tell.
@@ -396,6 +413,12 @@ func (n notation) parse(cell []byte, zone *time.Location) (time.Time, bool) {
 	if n.unit == 0 {
 		if n.layout == time.RFC3339 && len(cell) > len(time.DateOnly) && cell[len(time.DateOnly)] == ' ' { // which it allows
 			cell = slices.Concat(cell[:len(time.DateOnly)], []byte{'T'}, cell[len(time.DateOnly)+1:])
+		}
+		if n.interval {
+			cell = startOfInterval(cell)
+		}
+		if strings.HasSuffix(n.layout, "PM") {
+			cell = withPlainMeridiem(cell)
 		}
 		t, err := time.ParseInLocation(n.layout, string(cell), zone)
 		return t, err == nil && (!n.named || knownZone(t))

@@ -62,7 +62,8 @@ func TestRows(t *testing.T) {
 		{"1:time:unix_s,2:metric:m", "1,1\n2\n3,x\ny,4\n,5\n6,6\n", "malformed row: it has 1 columns, the format names column 2\n" +
 			"malformed row: column 2: \"x\" is no number\nmalformed row: column 1: \"y\" is no time in the notation unix_s\nmalformed row: it has no time\n" +
 			"{__name__=\"m\"} 1000 1\n{__name__=\"m\"} 6000 6\n"},
-		{"1:metric:m", "\"1,234\"\n5\n", "{__name__=\"m\"} 7 5\n"}, // the first row may have names
+		{"1:metric:m", "5xx\n5\n", "{__name__=\"m\"} 7 5\n"}, // the first row may have names
+		{"1:metric:m", "\"1,234\"\n5\n", "malformed row: column 1: \"1,234\" is no number\n{__name__=\"m\"} 7 5\n"},
 		{"1:metric:m", "5\n\"1,234\"\n", "malformed row: column 1: \"1,234\" is no number\n{__name__=\"m\"} 7 5\n"},
 	} {
 		if got := decode(t, c.format, c.table, Options{Now: 7}); got != c.want {

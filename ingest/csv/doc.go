@@ -10,5 +10,6 @@
 // Read format.go first, then decoder.go; survey.go and guess.go look at unknown files.
 // shape.go tells titles from data, and quotes.go stray quotation marks from cells with line ends.
 // quantity.go reads units, header.go Grafana's headers, annotated.go and influxql.go InfluxDB's exports.
+// clock.go finds times of day, name.go makes names of headers, and firstrow.go tells a header from a bad row.
 // recurrence.go tells devices from numbers of rows, zone.go looks at local times, and doubts.go has the warnings.
 package csv

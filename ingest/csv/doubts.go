@@ -2,11 +2,9 @@ package csv
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 // Doubts are what a user should check before an import.
@@ -15,6 +13,51 @@ type Doubts struct {
 	Unique []string
 	// Warnings tell of other columns that may not become what the file means.
 	Warnings []string
+}
+
+// Undecided is a file that Survey cannot read without a format. It offers the formats that may be meant.
+type Undecided struct {
+	Reason   string
+	Readings []Reading
+}
+
+// Reading is a format for a file, with the condition under which it is right.
+type Reading struct {
+	Condition string
+	Columns   []Column
+}
+
+// Error gives the reason.
+func (u *Undecided) Error() string { return ErrUnknown.Error() + ": " + u.Reason }
+
+// Unwrap returns ErrUnknown.
+func (u *Undecided) Unwrap() error { return ErrUnknown }
+
+// withoutMetric explains why no column is a metric. A column may have numbers among too many texts, as the states of
+// Home Assistant do.
+func (g *Guess) withoutMetric(columns []survey) error {
+	best := -1
+	for i, c := range g.Columns {
+		if s := &columns[i]; c.Kind == Label && s.numbers > 0 && (best < 0 || columns[best].texts == 0 && s.texts > 0) {
+			best = i
+		}
+	}
+	if best < 0 {
+		return fmt.Errorf("%w: none has numbers", ErrUnknown)
+	}
+	s := &columns[best]
+	if err := g.findDecimal([]*survey{s}); err != nil {
+		return err
+	}
+	reason := fmt.Sprintf("the numbers of column %d are taken for names, and no other column has values", best+1)
+	condition := "If they are values"
+	if s.texts > 0 {
+		reason = fmt.Sprintf("column %d has numbers, but %d of its %d cells are texts, such as %s", best+1, s.texts, s.cells, s.text)
+		condition = "To import the numbers, and report the other rows"
+	}
+	asMetric := slices.Clone(g.Columns)
+	asMetric[best] = Column{Kind: Metric, Name: g.Columns[best].Name}
+	return &Undecided{reason, []Reading{{condition, asMetric}}}
 }
 
 // uniqueRowsMin is from how many rows on a label that never repeats is unlikely to be meant.
@@ -26,10 +69,8 @@ var places = regexp.MustCompile(`(?i)^(device|host|node|machine|station|site|roo
 // review warns of the columns that may not become what the file means.
 func (g *Guess) review(columns []survey) {
 	timesDiffer := false
-	hasDevices := false
 	for i, c := range g.Columns {
 		timesDiffer = timesDiffer || c.Kind == Time && !columns[i].first.recur
-		hasDevices = hasDevices || c.Kind == Label && columns[i].numbers > 0 && columns[i].numbering.namesDevices()
 	}
 	for i, c := range g.Columns {
 		s := &columns[i]
@@ -37,8 +78,6 @@ func (g *Guess) review(columns []survey) {
 		switch {
 		case c.Kind == Metric && s.first.recur && places.MatchString(s.header):
 			g.warn("column %d becomes a metric: if its numbers name devices, add --label=%[1]d, or their rows merge into one series", i+1)
-		case c.Kind == Metric:
-			g.reviewUnit(i, hasDevices)
 		case c.Kind == Ignored && s.numbering.repeats():
 			g.warn("column %d is ignored as the number of the row, but its numbers repeat: if they name devices, add --label=%[1]d", i+1)
 		case c.Kind == Label && s.numbering.mayCountRows():
@@ -57,26 +96,6 @@ func (g *Guess) review(columns []survey) {
 var pair = regexp.MustCompile(`^\s*\d[\d.,]*\s?[\pL%]* / \d[\d.,]*\s?[\pL%]*\s*$`)
 
 func isPair(cell []byte) bool { return bytes.Contains(cell, []byte(" / ")) && pair.Match(cell) }
-
-// reviewUnit looks for a metric whose name ends with a unit from which its values are converted.
-// Releases have stored such names, and a file must continue its series. A file with devices has new series anyway.
-func (g *Guess) reviewUnit(column int, rename bool) {
-	c := &g.Columns[column]
-	end := strings.LastIndexByte(c.Name, '_') + 1
-	written := c.Name[end:]
-	from := scales[written]
-	// The word min mostly stands for a minimum.
-	if c.unit == nil || from.unit == "" || from.unit != *c.unit || from.factor == 1 || written == "min" {
-		return
-	}
-	base := cmp.Or(map[string]string{"B": "bytes", "s": "seconds"}[from.unit], from.unit)
-	better := c.Name[:end] + base
-	if rename && !slices.ContainsFunc(g.Columns, func(other Column) bool { return other.Name == better }) {
-		c.Name = better
-		return
-	}
-	g.warn("the values of %s are stored in %s, not in %s: --format can name the metric %s", c.Name, base, written, better)
-}
 
 func (g *Guess) warn(format string, args ...any) {
 	g.Doubts.Warnings = append(g.Doubts.Warnings, fmt.Sprintf(format, args...))

@@ -17,7 +17,9 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 	}{
 		"devices":        {"index,used [MiB]", func(i int) string { return fmt.Sprint(i%2, ",1400 MiB") }, "2:label:index,3:metric:used_bytes", ""},
 		"sorted devices": {"index,v", func(i int) string { return fmt.Sprint(i/50, ",1") }, "2:label:index,3:metric:v", ""},
-		"one device":     {"index,used [MiB]", func(int) string { return "0,1400 MiB" }, "3:metric:used_MiB", "stored in bytes"},
+		"one device":     {"index,used [MiB]", func(int) string { return "0,1400 MiB" }, "3:metric:used_bytes", ""},
+		"a rate":         {"read (MB/s),t [min],t min", func(int) string { return "2 MB/s,3 min,3 min" }, "2:metric:read_bytes_per_second,3:metric:t_seconds,4:metric:t_min_2", ""},
+		"two units":      {"a bytes,a kB", func(int) string { return "2,2 kB" }, "2:metric:a_bytes,3:metric:a_bytes_2", ""},
 		"plain numbers":  {"used [MiB]", func(int) string { return "1400" }, "2:metric:used_MiB", ""},
 		"named devices":  {"index,gpu,v", func(i int) string { return fmt.Sprint(i%2, ",g", i%2, ",1") }, "3:label:gpu,4:metric:v", ""},
 		"numbered":       {"device,v", func(i int) string { return fmt.Sprint(i%3, ",1") }, "2:metric:device,3:metric:v", "--label=2"},
@@ -43,11 +45,11 @@ func TestColumnsThatMayMeanSomethingElse(t *testing.T) {
 	}
 }
 
-func TestAZoneAboveTheHeaderWarns(t *testing.T) {
+func TestAZoneAboveTheHeaderNeedsAHint(t *testing.T) {
 	for _, c := range []struct {
 		zone, time string
 		hint       *time.Location
-		warns      bool
+		stops      bool
 	}{
 		{"Europe/Berlin", "2024-01-31T10:00", nil, true},
 		{"Europe/Berlin", "2024-01-31T10:00", time.UTC, false},
@@ -56,9 +58,8 @@ func TestAZoneAboveTheHeaderWarns(t *testing.T) {
 		{"GMT", "2024-01-31T10:00", nil, false},
 	} {
 		table := "latitude,longitude,timezone\n52.52,13.42," + c.zone + "\n\ntime,sales EST\n" + strings.Repeat(c.time+",1.5\n", 3)
-		g, err := Survey(strings.NewReader(table), Hints{Zone: c.hint})
-		if got := fmt.Sprint(g.Doubts.Warnings); err != nil || strings.Contains(got, "--zone") != c.warns {
-			t.Errorf("%+v: %s, %v", c, got, err)
+		if _, err := Survey(strings.NewReader(table), Hints{Zone: c.hint}); errors.Is(err, ErrZone) != c.stops || !c.stops && err != nil {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

@@ -158,9 +158,10 @@ func TimeUnit(columns []Column) time.Duration {
 
 // notation reads the times of a column.
 type notation struct {
-	unit   time.Duration // of a number since 1970; 0: layout
-	layout string        // as package time has it
-	named  bool          // it has the name of a zone
+	unit     time.Duration // of a number since 1970; 0: layout
+	layout   string        // as package time has it
+	named    bool          // it has the name of a zone
+	interval bool          // The layout is that of an interval's start.
 }
 
 func notationOf(layout string) notation {
@@ -168,7 +169,8 @@ func notationOf(layout string) notation {
 		// HWiNFO writes 16:5:0.813. Without seconds the zero stays required, since 16:9 is no time.
 		layout = strings.Replace(layout, ":04:05", ":4:5", 1)
 	}
-	return notation{layout: layout, named: strings.Contains(layout, "MST")}
+	layout, interval := strings.CutSuffix(layout, intervalEnd)
+	return notation{layout: layout, named: strings.Contains(layout, "MST"), interval: interval}
 }
 
 var units = map[string]time.Duration{

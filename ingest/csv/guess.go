@@ -10,13 +10,10 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/prometheus/common/model"
-	"golang.org/x/text/unicode/norm"
 )
 
 // What Survey cannot find out.
@@ -39,6 +36,7 @@ type Hints struct {
 	Zone      *time.Location // default UTC, unless a header names another zone
 	AsLabels  []string       // the headers or numbers of columns that are labels whatever they hold
 	Metric    string         // the name of series whose headers have only labels; default value
+	Now       time.Time      // Dates after it are not likely; default: any year of two digits is taken to stand last.
 }
 
 // Guess is what Survey made of a file.
@@ -92,7 +90,7 @@ const (
 )
 
 // Survey reads a whole file and finds out how it is to be decoded. It returns an
-// *Ambiguity for cells that have two meanings.
+// *Ambiguity for cells that have two meanings, and *Undecided for columns that have.
 func Survey(r io.Reader, h Hints) (Guess, error) {
 	zoneGiven := h.Zone != nil
 	if !zoneGiven {
@@ -104,7 +102,7 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		return Guess{}, err
 	}
 	g := Guess{Options: Options{Delimiter: h.Delimiter, Decimal: h.Decimal, Zone: h.Zone, AsLabels: h.AsLabels}}
-	shape := shapeOf(head, err == io.EOF, &g)
+	shape := shapeOf(head, err == io.EOF, h.Dates, &g)
 	if shape == nil {
 		return g, fmt.Errorf("%w: no row has a time and something else; times are written as 2024-01-31 15:04:05, for example", ErrUnknown)
 	}
@@ -119,16 +117,13 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 		g.Headers = append(g.Headers, string(c))
 	}
 	columns := make([]survey, shape.width)
+	moments := candidates(h.Dates)
 	for i := range columns {
 		if shape.names != nil {
 			columns[i].header = string(shape.names[i])
 			_, _, columns[i].series = parseSeries(columns[i].header)
 		}
-		for _, c := range append(layouts(), numbers()...) {
-			if h.Dates == "" || c.order == "" || c.order == h.Dates {
-				columns[i].moments = append(columns[i].moments, c)
-			}
-		}
+		columns[i].moments = moments
 	}
 	numberings := g.newNumberings(columns)
 	other := 0  // the line of a header with other names
@@ -156,9 +151,10 @@ func Survey(r io.Reader, h Hints) (Guess, error) {
 	if other > 0 {
 		return g, fmt.Errorf("%w: line %d is a header with other names, so each table needs its own file", ErrUnknown, other)
 	}
-	err = g.decide(columns, shape.names, h.Metric)
-	if err == nil && !zoneGiven {
-		err = g.checkZone(columns)
+	err = g.decide(columns, h)
+	// The formats that an *Undecided offers need the zone too.
+	if !zoneGiven && (err == nil || errors.As(err, new(*Undecided))) {
+		err = cmp.Or(g.checkZone(columns), err)
 	}
 	return g, err
 }
@@ -228,20 +224,22 @@ var identifiers = regexp.MustCompile(`(?i)(^|[ _.-])(id|nr|no|number|code|serial
 var counters = regexp.MustCompile(`(?i)^(#|row|index|line|record|no\.?|nr\.?)$`)
 
 // decide says what each column is.
-func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
+func (g *Guess) decide(columns []survey, h Hints) error {
 	g.Columns = make([]Column, len(columns))
 	for i := range columns {
 		g.Examples = append(g.Examples, columns[i].example)
 	}
-	if err := g.findTimes(columns); err != nil {
+	day, err := g.findDays(columns, h.Now)
+	if err != nil {
 		return err
 	}
+	unsureClock := g.findClock(columns, day)
 	used := map[string]bool{}
 	metrics, named := 0, -1
 	var numeric []*survey
 	for i := range columns {
 		s := &columns[i]
-		wanted := g.wantsLabel(s.header, i) || s.numbering.namesDevices()
+		wanted := g.wantsLabel(s.header, i) || s.numbering.namesDevices() || i == unsureClock
 		if g.Columns[i].Kind != Ignored || s.cells == 0 || s.numbers > 0 && counters.MatchString(s.header) && !wanted {
 			continue
 		}
@@ -251,7 +249,7 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 		c := Column{Kind: Label}
 		isName := identifiers.MatchString(s.header) || slices.Contains(g.textColumns, i) && !s.fractions
 		if s.isNumber() && !isName && !wanted {
-			c = metricColumn(s, i, metric)
+			c = metricColumn(s, i, h.Metric)
 			metrics++
 			numeric = append(numeric, s)
 		} else if s.series && !wanted {
@@ -265,7 +263,7 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 		g.Columns[i] = c
 	}
 	if metrics == 0 {
-		return fmt.Errorf("%w: none has numbers", ErrUnknown)
+		return g.withoutMetric(columns)
 	}
 	if metrics == 1 && named >= 0 {
 		g.Columns[named].Name = "__name__" // Each metric may have its own unit.
@@ -273,7 +271,13 @@ func (g *Guess) decide(columns []survey, names [][]byte, metric string) error {
 		return err
 	}
 	g.review(columns)
-	return g.findDecimal(numeric)
+	if err := g.findDecimal(numeric); err != nil {
+		return err
+	}
+	if unsureClock >= 0 {
+		return g.askAboutClock(&columns[unsureClock], unsureClock)
+	}
+	return g.askAboutIntervals(columns)
 }
 
 // intervalEnds are the headers of the columns that say when a row's interval ends.
@@ -323,40 +327,33 @@ func (g *Guess) findUnits(columns []survey) error {
 			return fmt.Errorf("column %d: %w", i+1, err)
 		}
 		g.Columns[i].unit = &unit
+		g.nameBaseUnit(i, &columns[i])
 	}
 	return nil
 }
 
-// findTimes finds the column of times, or the two that have days and times of day.
-func (g *Guess) findTimes(columns []survey) error {
-	day := -1
+// findDays finds the column of times. It may have only days.
+func (g *Guess) findDays(columns []survey, now time.Time) (day int, err error) {
+	day = -1
 	for i := range columns {
-		s := &columns[i]
 		// A number may also be a value: notations with a day go first.
-		if s.isTime(false) && (day < 0 || s.moments[0].unit == 0 && g.Columns[day].moment.unit > 0) {
-			if day >= 0 {
-				g.Columns[day] = Column{}
-			}
+		if s := &columns[i]; s.isTime(false) && (day < 0 || s.outranks(&columns[day])) {
 			day = i
-			g.Columns[i] = Column{Kind: Time, Name: s.moments[0].text, moment: s.moments[0].notation}
 		}
 	}
 	if day < 0 {
-		return fmt.Errorf("%w: none has times in one notation", ErrUnknown)
+		return 0, fmt.Errorf("%w: none has times in one notation", ErrUnknown)
 	}
-	if err := columns[day].settled(); err != nil {
-		return err
+	g.Columns[day] = columns[day].timeColumn()
+	ambiguity, doubt := columns[day].settled(now)
+	if ambiguity != nil {
+		return 0, ambiguity
 	}
-	if strings.Contains(g.Columns[day].Name, "15") || strings.Contains(g.Columns[day].Name, "3:04") || g.Columns[day].moment.unit > 0 || g.Columns[day].Name == "rfc3339" {
-		return nil
+	if doubt != nil {
+		g.warn("the year has two digits, and %q is read as %s: if it means %s, add --dates=%s",
+			doubt.Cell, doubt.Readings[0], doubt.Readings[1], doubt.Orders[1])
 	}
-	for i := range columns {
-		if s := &columns[i]; i != day && s.isTime(true) {
-			g.Columns[i] = Column{Kind: Time, Name: s.moments[0].text, moment: s.moments[0].notation}
-			return nil
-		}
-	}
-	return nil
+	return day, nil
 }
 
 // findDecimal finds the decimal separator, which is one for the whole file.
@@ -382,32 +379,6 @@ func (g *Guess) findDecimal(columns []*survey) error {
 		g.Decimal = '.'
 	}
 	return nil
-}
-
-// nameOf makes a name that needs no quotes of what stands above a column.
-func nameOf(header string, column int, used map[string]bool) string {
-	var s strings.Builder
-	for _, r := range norm.NFD.String(strings.ReplaceAll(header, "ß", "ss")) {
-		switch {
-		case r == '_' || r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r)):
-			s.WriteRune(r)
-		case unicode.Is(unicode.Mn, r): // the dots of an umlaut
-		case !strings.HasSuffix(s.String(), "_"):
-			s.WriteByte('_')
-		}
-	}
-	name := strings.Trim(s.String(), "_")
-	if name == "" {
-		name = "column_" + itoa(column+1)
-	}
-	if unicode.IsDigit(rune(name[0])) {
-		name = "_" + name
-	}
-	for n, base := 2, name; used[name]; n++ {
-		name = base + "_" + itoa(n)
-	}
-	used[name] = true
-	return name
 }
 
 func itoa(n int) string      { return strconv.Itoa(n) }

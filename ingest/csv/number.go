@@ -33,7 +33,7 @@ func Missing(cell []byte) bool {
 // number reads a cell with the given decimal separator; 0 means a point, and nothing
 // between thousands.
 func number(cell []byte, separator byte) (float64, bool) {
-	cell = bytes.TrimSpace(cell)
+	cell = withoutMark(bytes.TrimSpace(cell))
 	if separator == 0 {
 		return decimal.Float(cell)
 	}
@@ -48,6 +48,14 @@ func number(cell []byte, separator byte) (float64, bool) {
 		return 0, false
 	}
 	return decimal.Float(text)
+}
+
+// withoutMark removes the apostrophe that old exports of Grafana put before a negative number, as in '-18.5.
+func withoutMark(cell []byte) []byte {
+	if bytes.HasPrefix(cell, []byte("'-")) {
+		return cell[1:]
+	}
+	return cell
 }
 
 // groupings are what stands between thousands, apart from the point or the comma that is

@@ -75,7 +75,7 @@ var (
 
 // quantityOf cuts a cell that is no plain number. Name is that of its column.
 func quantityOf(cell []byte, name string) (q quantity, ok bool) {
-	cell = bytes.TrimSpace(cell)
+	cell = withoutMark(bytes.TrimSpace(cell))
 	accounting := len(cell) > 2 && cell[0] == '(' && cell[len(cell)-1] == ')'
 	if accounting {
 		cell = cell[1 : len(cell)-1]

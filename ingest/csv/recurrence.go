@@ -62,14 +62,14 @@ func (n *numbering) follow(a, b numbered) {
 	}
 }
 
-// latestTime returns the millisecond of the last row, by the columns that findTimes would choose so far. Only differences are exact.
+// latestTime returns the millisecond of the last row, by the columns that Survey would choose so far. Only differences are exact.
 func latestTime(columns []survey) int64 {
 	var day, clock *survey
 	for i := range columns {
 		switch s := &columns[i]; {
 		case s.isTime(false) && (day == nil || s.outranks(day)):
 			day = s
-		case s.isTime(true) && clock == nil:
+		case s.isClock() && clock == nil:
 			clock = s
 		}
 	}
@@ -82,8 +82,11 @@ func latestTime(columns []survey) int64 {
 	return at
 }
 
-// outranks reports whether s has written dates, and the other column of times only numbers.
+// outranks reports whether s has written dates, and the other column of times only numbers, or versions such as 2.10.15.
 func (s *survey) outranks(other *survey) bool {
+	if s.moments[0].unit == 0 && other.moments[0].layout == "2.1.06" && other.hasNames() {
+		return true
+	}
 	return s.moments[0].unit == 0 && other.moments[0].unit > 0
 }
 

@@ -19,7 +19,7 @@ type shape struct {
 var delimiters = []byte{'\t', ';', '|', ','}
 
 // shapeOf finds the delimiter, unless g has one, and the first row of data; nil if no row has a time.
-func shapeOf(head []byte, whole bool, g *Guess) *shape {
+func shapeOf(head []byte, whole bool, order Dates, g *Guess) *shape {
 	try := delimiters
 	if g.Delimiter != 0 {
 		try = []byte{g.Delimiter}
@@ -34,7 +34,7 @@ func shapeOf(head []byte, whole bool, g *Guess) *shape {
 		}
 	}
 	for i, d := range try {
-		if s := shapeWith(tables[i], g); s != nil {
+		if s := shapeWith(tables[i], order, g); s != nil {
 			g.Delimiter = d
 			return s
 		}
@@ -80,7 +80,7 @@ func isInflux(rows [][][]byte) bool {
 }
 
 // shapeWith finds the usual width of rows, the header, and the rows to skip.
-func shapeWith(rows [][][]byte, g *Guess) *shape {
+func shapeWith(rows [][][]byte, order Dates, g *Guess) *shape {
 	widths := map[int]int{}
 	s := &shape{}
 	for _, cells := range rows {
@@ -93,7 +93,7 @@ func shapeWith(rows [][][]byte, g *Guess) *shape {
 	if s.width < 2 {
 		return nil
 	}
-	all := append(layouts(), numbers()...)
+	all := slices.DeleteFunc(candidates(""), func(c candidate) bool { return c.rival && c.order != order })
 	isTime := func(cell []byte) bool {
 		return len(cell) > 0 && slices.ContainsFunc(all, func(m candidate) bool {
 			t, ok := m.parse(cell, time.UTC)
@@ -113,7 +113,7 @@ func shapeWith(rows [][][]byte, g *Guess) *shape {
 }
 
 // datedTitle reports whether the first of some rows, which has a time in a column, is a title such as "Start,2024-01-31".
-// It has no value, and a header below it has the times in another column.
+// It has no value, and a header follows before any data does.
 func datedTitle(rows [][][]byte, column int, isTime func([]byte) bool) bool {
 	const belowMax = 32
 	if slices.ContainsFunc(rows[0][:column], numeric) || slices.ContainsFunc(rows[0][column+1:], numeric) {
@@ -125,7 +125,21 @@ func datedTitle(rows [][][]byte, column int, isTime func([]byte) bool) bool {
 			return true
 		}
 	}
+	// The header may have any words. Then it must differ from a note between rows that lack their values.
+	for i := 1; i < min(len(rows)-1, belowMax) && !isData(rows[i], isTime); i++ {
+		onlyNames := filled(rows[i]) > 1 && !hasValues(rows[i]) && !slices.ContainsFunc(rows[i], isTime)
+		otherShape := filled(rows[i]) > filled(rows[0]) || slices.IndexFunc(rows[i+1], isTime) != column
+		if onlyNames && otherShape && slices.ContainsFunc(rows[i+1:min(i+3, len(rows))], func(c [][]byte) bool { return isData(c, isTime) }) {
+			return true
+		}
+	}
 	return false
+}
+
+// isData reports whether a row has a time, and a number beside it.
+func isData(cells [][]byte, isTime func([]byte) bool) bool {
+	at := slices.IndexFunc(cells, isTime)
+	return at >= 0 && (slices.ContainsFunc(cells[:at], numeric) || slices.ContainsFunc(cells[at+1:], numeric))
 }
 
 // readTop finds the header among rows, of which the last is usual data, and returns how many rows are above all data.
@@ -138,7 +152,7 @@ func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
 		switch {
 		case timed[i] && (slices.ContainsFunc(cells[:s.time], numeric) || slices.ContainsFunc(cells[s.time+1:], numeric)):
 			first = min(first, i)
-		case !timed[i] && len(cells) == s.width && s.betterNames(cells):
+		case !timed[i] && len(cells) == s.width && s.betterNames(cells, isTime):
 			header = i
 			s.names = cells
 		}
@@ -157,10 +171,19 @@ func (s *shape) readTop(rows [][][]byte, isTime func([]byte) bool) int {
 }
 
 // betterNames reports whether a row is rather the header than the one above it. Units may follow the names, and titles precede them.
-func (s *shape) betterNames(cells [][]byte) bool {
-	more := filled(cells) - filled(s.names)
-	return more > 0 || more == 0 && s.names != nil && timeHeaders.Match(cells[s.time]) && !timeHeaders.Match(s.names[s.time])
+func (s *shape) betterNames(cells [][]byte, isTime func([]byte) bool) bool {
+	if more := filled(cells) - filled(s.names); more != 0 || s.names == nil {
+		return more > 0
+	}
+	if slices.ContainsFunc(s.names, isTime) { // a title such as "Date,2024-01-31"
+		return true
+	}
+	namesTime := timeHeaders.Match(cells[s.time]) || timeWords.Match(cells[s.time])
+	return namesTime && !timeHeaders.Match(s.names[s.time])
 }
+
+// timeWords are found in longer headers of a column of times, such as "Start Interval Date/Time".
+var timeWords = regexp.MustCompile(`(?i)date|time|datum|zeit`)
 
 // timeHeaders are the usual headers of a column of times.
 var timeHeaders = regexp.MustCompile(`(?i)^((date|time|stamp|datum|zeit|ts)[ _/]?)+$`)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -22,12 +23,15 @@ type survey struct {
 	times   int         // cells that are times
 	latest  time.Time   // the last of those
 	odd     int         // cells that are no times
-	unsure  *Ambiguity  // the first cell that is another time in another notation
+	// unsure has, for two orders of a date's parts, the first cell that they read as different days.
+	unsure map[[2]Dates]*Ambiguity
+	clocks clockSurvey
 
-	numbers int // cells that are numbers
-	texts   int // cells that are not, and stand for none
-	pairs   int // texts such as 13.87MiB / 20MiB
-	bounds  int // cells such as <0.1
+	numbers int    // cells that are numbers
+	texts   int    // cells that are not, and stand for none
+	text    string // the first of those, with its line
+	pairs   int    // texts such as 13.87MiB / 20MiB
+	bounds  int    // cells such as <0.1
 	// What numbers say of the decimal separator.
 	points, commas int
 	either         *Ambiguity // the first number that has another value with the other separator
@@ -57,7 +61,7 @@ type Ambiguity struct {
 	Line     int
 	Cell     string
 	Readings [2]string
-	Date     bool // else it is a number
+	Orders   [2]Dates // that give the readings of a date; empty for a number
 }
 
 // Error says which meanings there are.
@@ -75,6 +79,7 @@ func (s *survey) add(line int, cell []byte, h *Hints) {
 	}
 	s.first.add(cell)
 	s.addNumber(line, cell)
+	s.clocks.addCell(cell)
 	if s.odd >= oddRunMax && s.times == 0 {
 		s.odd++
 	} else if s.odd <= s.cells/oddShare+1 {
@@ -115,6 +120,9 @@ func (s *survey) addNumber(line int, cell []byte) {
 			s.bounds++
 		} else if !formulaError.Match(cell) {
 			s.texts++
+			if s.texts == 1 {
+				s.text = quote(string(clip(cell))) + " in line " + itoa(line)
+			}
 		}
 		if isPair(cell) {
 			s.pairs++
@@ -161,31 +169,43 @@ func (s *survey) inForeignUnit() bool {
 
 func (s *survey) addMoment(line int, cell []byte, h *Hints) {
 	var left []candidate
-	var first time.Time
+	var readings []time.Time
 	for _, c := range s.moments {
-		t, ok := c.parse(cell, h.Zone)
-		if !ok || c.unit > 0 && !plausible(t) || c.clock && portOrRatio.Match(cell) {
+		if c.rival && len(left) == 0 {
 			continue
 		}
-		if len(left) == 0 {
-			first = t
-		} else if s.unsure == nil && !t.Equal(first) {
-			s.unsure = &Ambiguity{Line: line, Cell: string(clip(cell)), Readings: [2]string{first.Format(time.DateOnly), t.Format(time.DateOnly)}, Date: true}
+		t, ok := c.parse(cell, h.Zone)
+		if !ok || c.unit > 0 && !plausible(t) {
+			continue
+		}
+		for i, other := range left {
+			if orders := [2]Dates{other.order, c.order}; other.order != c.order && s.unsure[orders] == nil && !t.Equal(readings[i]) {
+				s.noteAmbiguity(orders, line, cell, [2]time.Time{readings[i], t})
+			}
+		}
+		if t.After(c.latest) {
+			c.latest = t
 		}
 		left = append(left, c)
+		readings = append(readings, t)
 	}
 	if len(left) == 0 {
 		s.odd++
 		return
 	}
 	s.moments = left
-	s.latest = first
+	s.clocks.addTime(cell, left[0], readings[0], s.latest)
+	s.latest = readings[0]
 	s.times++
 }
 
-// portOrRatio matches cells such as 0:1:2, which are not guessed to be times of day.
-// HWiNFO leaves out the zeros of its times too, but it writes a fraction of a second.
-var portOrRatio = regexp.MustCompile(`^\d+:(\d:\d+|\d+:\d)$`)
+func (s *survey) noteAmbiguity(orders [2]Dates, line int, cell []byte, readings [2]time.Time) {
+	if s.unsure == nil {
+		s.unsure = map[[2]Dates]*Ambiguity{}
+	}
+	days := [2]string{readings[0].Format(time.DateOnly), readings[1].Format(time.DateOnly)}
+	s.unsure[orders] = &Ambiguity{Line: line, Cell: string(clip(cell)), Readings: days, Orders: orders}
+}
 
 // isTime reports whether the column has times, of day alone if clock is set.
 func (s *survey) isTime(clock bool) bool {
@@ -205,15 +225,24 @@ func (s *survey) isNumber() bool {
 	return numbers > 0 && texts*(oddShare-1) <= numbers
 }
 
-// settled returns the ambiguity that is left of the column's times.
-func (s *survey) settled() error {
-	if s.unsure == nil || len(s.moments) < 2 {
-		return nil
-	}
+// settled returns the ambiguity that is left of the column's dates, or else a doubt that is worth only a warning.
+// A year of two digits can nearly always be read as a day, so that alone must not stop each such file. But files
+// hold recent data: a year in front is as likely as the usual order if it gives later dates that are not in the future.
+func (s *survey) settled(now time.Time) (ambiguity, doubt *Ambiguity) {
+	usual := s.moments[0]
 	for _, c := range s.moments[1:] {
-		if c.order != s.moments[0].order {
-			return s.unsure
+		unsure := s.unsure[[2]Dates{usual.order, c.order}]
+		inFuture := c.latest.After(now.AddDate(0, 0, 1))
+		switch {
+		case unsure == nil:
+		case !c.rival:
+			return unsure, nil
+		case inFuture || strings.Contains(usual.layout, "2006"):
+		case c.order == YearFirst && c.latest.After(usual.latest):
+			return unsure, nil
+		default:
+			doubt = cmp.Or(doubt, unsure)
 		}
 	}
-	return nil
+	return nil, doubt
 }

@@ -141,3 +141,42 @@ func TestExportsOfMetersAndHWiNFO(t *testing.T) {
 		}
 	}
 }
+
+func TestAHeaderKeepsItsLetters(t *testing.T) {
+	for header, want := range map[string]string{
+		"温度": "温度", "Strøm": "Strøm", "Ström": "Strom", "Sıcaklık": "Sıcaklık", "Точка росы, °C": "Точка_росы_C", "तापमान": "तापमान",
+		"Größe": "Grosse", "Temp ºC": "Temp_C", "Łódź": "Łódź", "온도": "온도", "1 号": "_1_号", "°": "column_2", "m³": "m",
+	} {
+		if got := nameOf(header, 1, map[string]bool{}); got != want {
+			t.Errorf("%s becomes %s, want %s", header, got, want)
+		}
+	}
+}
+
+func TestTitlesWithDatesAreNoData(t *testing.T) {
+	const want = "{__name__=\"kWh\"} 1799834400000 1.5\n"
+	for _, table := range []string{
+		"Name,Ann Lee,,\nStart Date,01/13/2027,,\nEnd Date,01/14/2027,,\n,,,\nStart Interval Date/Time,kWh,Note,Flag\n01/13/2027 10:00,1.5,,\n",
+		"Name,Ann Lee\nDate,01/13/2027\nStart Interval Date/Time,kWh\n01/13/2027 10:00,1.5\n",
+		"Start Date,01/13/2027\nName,Ann Lee\nStart Interval Date/Time,kWh\n01/13/2027 10:00,1.5\n",
+		"Name,Ann Lee,\nStart Date,01/13/2027,\nNote,Period,kWh\n,01/13/2027 10:00,1.5\n",
+	} {
+		if got := read(t, table, Hints{}); got != want {
+			t.Errorf("%s\ngot %s", table, got)
+		}
+	}
+}
+
+func TestNumbersAmongTexts(t *testing.T) {
+	const table = "entity_id,state,last_changed\nmeter,1.5,2024-01-31T10:45:00Z\ndoor,on,2024-01-31T10:45:00Z\n"
+	if got := read(t, table, Hints{}); !strings.Contains(got, `column 2 has numbers, but 1 of its 2 cells are texts, such as "on" in line 3`) {
+		t.Error(got)
+	}
+	if got, _ := readAs(t, table); !strings.HasSuffix(got, "{__name__=\"state\", entity_id=\"meter\"} 1706697900000 1.5\n") {
+		t.Error(got)
+	}
+	got := read(t, "Time,a,b\n2024-01-31 10:45,'-18.5,'-2 °C\n", Hints{})
+	if got != "{__name__=\"a\"} 1706697900000 -18.5\n{__name__=\"b\"} 1706697900000 -2\n" {
+		t.Error(got)
+	}
+}

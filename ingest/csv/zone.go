@@ -27,16 +27,18 @@ func (g *Guess) noteZone(line int, row []byte) {
 	}
 }
 
-// checkZone returns ErrZone if only a header names the zone of the times. A title may mean other times, so it gets a warning.
+// checkZone returns ErrZone if only a header or a title names the zone of the times.
 func (g *Guess) checkZone(columns []survey) error {
+	if slices.ContainsFunc(g.Columns, func(c Column) bool { return c.Kind == Time && !c.moment.local() }) {
+		return nil
+	}
 	for i, c := range g.Columns {
-		if c.Kind == Time && c.moment.local() && headerZone.MatchString(columns[i].header) {
+		if c.Kind == Time && headerZone.MatchString(columns[i].header) {
 			return fmt.Errorf("%w: column %d has the header %q", ErrZone, i+1, columns[i].header)
 		}
 	}
-	local := !slices.ContainsFunc(g.Columns, func(c Column) bool { return c.Kind == Time && !c.moment.local() })
-	if title := g.zoneTitle; title.Line > 0 && local {
-		g.warn("line %d names a time zone in %q, but the times are read as UTC: if they are local times, add --zone", title.Line, title.Text)
+	if title := g.zoneTitle; title.Line > 0 {
+		return fmt.Errorf("%w: line %d names a time zone in %q", ErrZone, title.Line, title.Text)
 	}
 	return nil
 }
