@@ -10,8 +10,10 @@ http:
   # listen on ":7480".
   listen: 127.0.0.1:7480
 
-retention:
-  time: 90d
+# Without this setting, a new data directory keeps samples for 90 days, and one that had a longer
+# retention keeps that (docs/metrics/RETENTION.md).
+# retention:
+#   time: 1y
 
 # Daily backups (docs/operating/BACKUP.md). Keys for S3 go into /etc/varve/varve.env. The service can also
 # write to /var/lib/varve-backups: mount another disk there, with the option nofail.
@@ -25,13 +27,13 @@ retention:
 #     static_configs:
 #       - targets: ["127.0.0.1:9100"]
 
-# Built-in alerts for hosts, for sites and services, and for Varve itself (docs/metrics/SERVICES.md).
+# Built-in alerts for hosts, and for sites and services (docs/metrics/SERVICES.md).
 # rules:
 #   host-alerts: true
 #   service-alerts: true
-#   own-alerts: true
 
 # Where notifications go (docs/metrics/ALERTS.md has mail and Slack). Restart after you add this.
+# It also turns on the alerts for Varve itself (docs/operating/MONITORING.md).
 # alertmanager:
 #   config:
 #     file: /etc/varve/alertmanager.yml

@@ -60,3 +60,51 @@ func TestPrometheusSectionNeverShortensAFolder(t *testing.T) {
 	keeps(n, "120d", `"sections":[]`)
 	n.stop()
 }
+
+func TestADefaultNeverShortensAFolder(t *testing.T) {
+	file := "retention: {time: 1y, policies: [{match: b, keep: 2y}]}"
+	load := func() (config.Config, error) {
+		return config.Load(config.Sources{Args: []string{"--config.file=p.yml"}, ReadFile: func(string) ([]byte, error) { return []byte(file), nil }})
+	}
+	start := func(folder string) *testNode {
+		return startFull(t, folder, func(c *config.Config, o *Options) {
+			loaded, err := load()
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.File, c.Retention, c.Web.EnableAdminAPI = loaded.File, loaded.Retention, true
+			o.Reload = load
+		})
+	}
+	holds := func(n *testNode) {
+		t.Helper()
+		n.counts("a", 10)
+		n.counts("b", 10)
+		n.get(retentionStatusPath).want(t, "nothing waits to be dropped", 200, `"grace":[]`)
+	}
+	folder := t.TempDir()
+	n := start(folder)
+	random := n.options.Random
+	n.writeAges("a", 200)
+	n.writeAges("b", 370)
+	n.stop()
+
+	file = "{}"
+	n = start(folder)
+	holds(n)
+	if err := n.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	holds(n)
+	n.do("POST", "/api/v1/admin/retention/dry_run", "{}").want(t, "the dry run of that file", 200, `"keep":"1y"`)
+	n.stop()
+
+	restored, _ := restoreAt(t, folder, noon, random)
+	n = start(restored)
+	holds(n)
+	file = "retention: {time: 90d, policies: []}"
+	if err := n.Reload(); err != nil {
+		t.Fatal(err)
+	}
+	n.answers(`"earlier":{`, func() answer { return n.get(retentionStatusPath) })
+}

@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/varve-db/varve/downsample"
 	"github.com/varve-db/varve/kv"
@@ -87,9 +89,8 @@ func remember(ctx context.Context, n *Node, c config.Config, store kv.Store) {
 	}
 }
 
-// holdRetention keeps Prometheus's section storage.tsdb from shortening the retention that a
-// store was last served with. It returns c as it counts then, and changes the node's settings
-// likewise.
+// holdRetention keeps the defaults from shortening what a store was last told to keep. It returns c
+// as it counts then, and changes the node's settings likewise.
 func holdRetention(ctx context.Context, n *Node, c config.Config, store kv.Store) config.Config {
 	h, err := retain.Recall(ctx, store, retain.Policy(c), n.options.Now())
 	if err != nil || h.Unknown {
@@ -97,8 +98,14 @@ func holdRetention(ctx context.Context, n *Node, c config.Config, store kv.Store
 	}
 	n.reloadMu.Lock()
 	defer n.reloadMu.Unlock()
-	if held := n.Config().Holding(h.Policy.Keep); held.Retention.Time != n.Config().Retention.Time {
-		n.config.Store(&held)
+	own := n.Config().Holding(h.Policy)
+	n.config.Store(&own)
+	held := c.Holding(h.Policy)
+	before, after := c.Common().Values(), held.Common().Values()
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		if before[name] != after[name] {
+			n.log.Info("setting is not given, so the data directory's value stays", "setting", name, "value", after[name])
+		}
 	}
-	return c.Holding(h.Policy.Keep)
+	return held
 }

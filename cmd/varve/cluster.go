@@ -308,7 +308,7 @@ func (p *program) clusterReset(ctx context.Context, c *clusterReset) error {
 			"--cluster.shard=%[1]d, without --cluster.spare", reset.Shard)
 	}
 	if c.Alone {
-		next = "start it without --cluster.join, and with the settings below: a single node obeys its own flags and file"
+		next = "start it without --cluster.join: a single node obeys its own flags and file, and no default shortens the retention below"
 	}
 	fmt.Fprintf(p.stdout, "%s is reset: %s\n", c.Path, next)
 	outlook, err := c.Outlook(ctx, time.Now())

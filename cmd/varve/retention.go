@@ -66,12 +66,12 @@ func (r *retainer) run(ctx context.Context, _ []string) error {
 
 // try asks what the settings of the file would remove. Release 0.3.0 can try only their policies.
 func (r *retainer) try(ctx context.Context, settings config.Common) error {
-	all, err := json.Marshal(settings)
+	all, err := settings.Stated()
 	if err != nil {
 		return err
 	}
 	if err = r.ask(ctx, string(all)); err == nil {
-		fmt.Fprintln(r.stderr, "varve: note: this report goes by the file and the defaults; the server's flags and variables would override them")
+		fmt.Fprintln(r.stderr, "varve: note: this report goes by the file; the server's flags and variables would override it")
 		return nil
 	}
 	if !strings.Contains(err.Error(), "retention policies must be a list") {

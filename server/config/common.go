@@ -105,9 +105,9 @@ type Difference struct {
 	Node    string `json:"node"`
 }
 
-// Differences returns what own says otherwise than o, by name.
+// Differences returns what own says otherwise than o, by name. A default that would shorten o is no difference.
 func (o Common) Differences(own Common) (all []Difference) {
-	here := own.Values()
+	here := own.Holding(o.Policy()).Values()
 	common := o.Values()
 	for _, name := range slices.Sorted(maps.Keys(common)) {
 		if common[name] != here[name] {

@@ -25,7 +25,7 @@ func (d Downsample) List() (widths []time.Duration) {
 
 func (d *Downsample) settings() []Setting {
 	return []Setting{
-		{Name: "downsample.widths", Default: "none", Help: "Downsampling resolutions: 5m, 1h, or other multiples of 5m that divide a day. A partition is downsampled once its time range has passed. Downsampled data is small, and can have a longer retention. none disables downsampling.",
+		{Name: widthsSetting, Default: "none", Help: "Downsampling resolutions: 5m, 1h, or other multiples of 5m that divide a day. A partition is downsampled once its time range has passed. Downsampled data is small, and can have a longer retention. none disables downsampling. If it is not set, a data directory keeps the resolutions that it had.",
 			value: widthsValue{d}},
 	}
 }

@@ -50,7 +50,6 @@ func Load(from Sources) (Config, error) {
 	file := map[string]located{}
 	var written map[string]located // file, without what other sections lend
 	var tsdb *tsdbSection
-	var given bool
 	if c.File != "" {
 		text, err := from.ReadFile(c.File)
 		if err != nil {
@@ -65,7 +64,6 @@ func Load(from Sources) (Config, error) {
 		}
 		written = maps.Clone(file)
 		tsdb = readTSDB(text)
-		_, given = file[retentionSetting]
 		tsdb.lend(c.File, file)
 		for _, l := range c.listed() {
 			if err = l.read(c.File, text); err != nil {
@@ -86,7 +84,13 @@ func Load(from Sources) (Config, error) {
 	if err := c.Alertmanager.load(from.ReadFile); err != nil {
 		return Config{}, err
 	}
-	tsdb.adopt(&c, given || flags[retentionSetting]+env[retentionSetting] != "")
+	c.Retention.noteUnstated(func(name string) bool {
+		_, inFlags := flags[name]
+		_, inEnv := env[name]
+		_, inFile := written[name]
+		return inFlags || inEnv || inFile || name == policiesKey && c.Retention.Policies != nil
+	})
+	tsdb.adopt(&c)
 	c.Scrape.Jobs.AcceptLate(c.Scrape.LateWindow)
 	c.Scrape.Jobs.LimitBodies(c.Ingest.DecodedBytesMax)
 	return c, c.Validate()

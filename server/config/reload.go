@@ -34,8 +34,7 @@ func (c Config) fileDigests() map[string]string {
 }
 
 var (
-	// ErrBlank keeps a file that is being written from putting all settings back,
-	// retention among them: it is cut first.
+	// ErrBlank keeps a file that is being written from putting all settings back: it is cut first.
 	ErrBlank = errors.New("the file is empty, which would put all settings back: write {} if that is meant")
 	// ErrUnlimited keeps a file that was cut from lifting the limits of all tenants.
 	ErrUnlimited = errors.New("the section limits is missing, which would lift all limits: write limits: {} if that is meant")
@@ -59,7 +58,7 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 	if err := c.Scrape.Forward.follow(wanted.Scrape.Forward); err != nil {
 		return c, nil, err
 	}
-	wanted = wanted.Holding(c.Retention.Time)
+	wanted = wanted.Holding(c.Common().Policy())
 	c.Blank = wanted.Blank
 	c.Storage.overruled = wanted.Storage.overruled
 	c.Scrape.Jobs, c.Scrape.Relabel, c.Scrape.omitted = wanted.Scrape.Jobs, wanted.Scrape.Relabel, wanted.Scrape.omitted
@@ -81,5 +80,6 @@ func (c Config) Follow(wanted Config) (Config, []Change, error) {
 		}
 		changes = append(changes, change)
 	}
+	c.Retention.unstated = wanted.Retention.unstated
 	return c, changes, c.Validate()
 }

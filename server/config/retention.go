@@ -22,6 +22,8 @@ type Retention struct {
 	Grace time.Duration
 	// Policies stand in the file only; nil: there are none.
 	Policies *retention.Rules
+
+	unstated unstated
 }
 
 // GraceSetting is unknown to the first versions, which refuse a cluster's settings that have it.
@@ -59,11 +61,11 @@ func (c Config) StrictRetention() error {
 
 func (r *Retention) settings() []Setting {
 	return []Setting{
-		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever.",
+		{Name: "retention.time", Default: "90d", Live: true, Help: "Retention of series that match no policy; 0 keeps them for ever. If it is not set, a data directory keeps the longer retention that it had.",
 			value: durationValue{&r.Time}},
 		{Name: "retention.size", Default: "0", Live: true, Help: "Disk space for all compacted samples. Above it, the oldest partitions are dropped. An unusually large drop waits for retention.grace. 0 sets no bound. A number below 1MiB needs a unit.",
 			value: retentionSizeValue{sizeValue{&r.Size}}},
-		{Name: "retention.min-time", Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
+		{Name: timeMinSetting, Default: "0", Live: true, Help: "Age up to which nothing is dropped for retention.size.",
 			value: durationValue{&r.TimeMin}},
 		{Name: GraceSetting, Default: graceDefault, Live: true, Help: "How long data stays on disk after retention is shortened, or before an unusually large drop for retention.size. Raise the retention within that time to keep the data. 0 drops it at once, and makes retention.size a hard bound.",
 			value: durationValue{&r.Grace}},
@@ -86,7 +88,7 @@ func (r *Retention) read(path string, document []byte) error {
 		return nil // parseYAML says what is wrong
 	}
 	n := findKey(root.Content[0], policiesKey)
-	if n == nil {
+	if n == nil || n.Tag == "!!null" { // Only [] states that there are no policies.
 		return nil
 	}
 	list, err := retention.Parse(path, n)

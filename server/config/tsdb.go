@@ -29,7 +29,6 @@ type tsdbSection struct {
 	err   error          // why the section could not be read
 
 	place Omission
-	given bool // the user set retention.time
 	held  bool // the retention is the folder's; see Holding
 }
 
@@ -63,33 +62,18 @@ func (t *tsdbSection) lend(path string, file map[string]located) {
 	}
 }
 
-// adopt makes the section c's, once c has its settings. given says whether the user set
-// retention.time.
-func (t *tsdbSection) adopt(c *Config, given bool) {
+// adopt makes the section c's, once c has its settings.
+func (t *tsdbSection) adopt(c *Config) {
 	i := slices.IndexFunc(c.Scrape.omitted.all(), isTSDB)
 	if t == nil || i < 0 {
 		return // it is missing or empty
 	}
-	t.place, t.given = c.Scrape.omitted.all()[i], given
+	t.place = c.Scrape.omitted.all()[i]
 	c.Scrape.tsdb = t
 	t.explain(c)
 }
 
 func isTSDB(o Omission) bool { return !o.Job && o.Name == tsdbKey }
-
-// Holding returns c with the retention that its folder had until now, if that is longer
-// and only Prometheus's section storage.tsdb stands against it. Zero is for ever.
-func (c Config) Holding(before time.Duration) Config {
-	t := c.Scrape.tsdb
-	if t == nil || t.given || c.Retention.Time == 0 || before != 0 && before <= c.Retention.Time {
-		return c
-	}
-	held := *t
-	held.held = true
-	c.Retention.Time, c.Scrape.tsdb = before, &held
-	held.explain(&c)
-	return c
-}
 
 // explain rewrites the section's omission, or removes it if all is in force.
 func (t *tsdbSection) explain(c *Config) {
@@ -123,9 +107,7 @@ func (t *tsdbSection) reasons(c *Config) (all []string) {
 		add("its retention of %s is not in force: Varve keeps samples for %s", t.Retention.Time, kept)
 		shorter = true
 	}
-	if t.held {
-		add("the data folder was served with a retention of %s, which this section never shortens: set retention.time to shorten it", strings.Replace(kept, "ever", "no limit", 1))
-	} else if shorter && !t.given {
+	if shorter && c.Retention.unstated.time {
 		add("this section never shortens the default or a data folder's longer retention: set retention.time to shorten it")
 	}
 	size := "no bound"

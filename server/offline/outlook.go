@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/common/model"
-
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
@@ -24,9 +22,8 @@ import (
 type Outlook struct {
 	// Retention are the settings that the folder was served with; nil: it has no record of them.
 	Retention map[string]string `json:"retention,omitempty"`
-	// Aged is what these settings give up by now, Expires what the default settings do.
-	Aged    *expiring `json:"aged,omitempty"`
-	Expires *expiring `json:"expires,omitempty"`
+	// Aged is what these settings give up by now.
+	Aged *expiring `json:"aged,omitempty"`
 	// AgedSeries is what each policy gives up by now, where policies select series.
 	AgedSeries []agedSeries `json:"agedSeries,omitempty"`
 
@@ -65,8 +62,7 @@ func outlookOf(ctx context.Context, store kv.Store, now time.Time) (o Outlook, e
 	if err != nil {
 		return o, err
 	}
-	defaults := retain.Policy(config.Defaults())
-	h, err := retain.Recall(ctx, store, defaults, now)
+	h, err := retain.Recall(ctx, store, retain.Policy(config.Defaults()), now)
 	if err != nil {
 		return o, err
 	}
@@ -76,7 +72,6 @@ func outlookOf(ctx context.Context, store kv.Store, now time.Time) (o Outlook, e
 		o.Retention = retain.Settings(h.Policy)
 		o.Aged = expiringOf(parts, h.AtStart(h.Policy, parts, clocks, now), clocks, now)
 	}
-	o.Expires = expiringOf(parts, h.AtStart(defaults, parts, clocks, now), clocks, now)
 	o.doubted = !clocks.Settles.IsZero()
 	o.AgedSeries, err = agedSeriesOf(ctx, store, h.Policy, known, now)
 	return o, err
@@ -144,10 +139,6 @@ func (o Outlook) String() string {
 		}
 		fmt.Fprintf(&s, "aged     %s in %s by %s: a server with\n         these settings removes them %s; to keep them start it with longer ones\n",
 			aged, readable.Plural(a.Partitions, "partition"), terminal.Text(a.Policy), when)
-	}
-	if e := o.Expires; e != nil {
-		fmt.Fprintf(&s, "expires  %s: a server with the default\n         retention.time=%s drops %s; to keep them set it to more, or to 0\n",
-			e.amount(), model.Duration(config.Defaults().Retention.Time), e.when())
 	}
 	return s.String()
 }

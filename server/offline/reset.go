@@ -71,10 +71,7 @@ func (r Reset) Outlook(ctx context.Context, now time.Time) (o Outlook, err error
 		return o, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	if o, err = outlookOf(ctx, store, now); !r.Alone {
-		o.Expires = nil // the cluster's settings stay in force
-	}
-	return o, err
+	return outlookOf(ctx, store, now)
 }
 
 // Age says how old the data of a member's folder is.

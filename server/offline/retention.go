@@ -48,7 +48,8 @@ func (v RetentionPreview) Run(ctx context.Context) (err error) {
 		return err
 	}
 	if !history.Unknown {
-		p = retain.Policy(v.Config.Holding(history.Policy.Keep))
+		v.Config = v.Config.Holding(history.Policy)
+		p = retain.Policy(v.Config)
 	}
 	found, err := tsdb.PartitionsIn(ctx, store)
 	if err != nil {

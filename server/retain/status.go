@@ -80,15 +80,15 @@ func (r *Retention) ServeDryRun(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	return report, nil
 }
 
-// tried returns the policy of a JSON object of settings. A list replaces only the rules of the policy in force.
+// tried returns the policy of a JSON object of settings, as a reload would take them.
+// A list replaces only the rules of the policy in force.
 func (r *Retention) tried(policies []byte) (p retention.Policy, err error) {
 	if err := checkPatterns(policies); err != nil {
 		return p, err
 	}
 	if bytes.HasPrefix(bytes.TrimSpace(policies), []byte("{")) {
-		var settings config.Common
-		err = settings.UnmarshalJSON(policies)
-		return settings.Policy(), err
+		settings, err := config.ParseStated(policies)
+		return settings.Holding(r.Job.Policy()).Policy(), err
 	}
 	p = r.Job.History().Policy
 	if len(policies) > 0 {

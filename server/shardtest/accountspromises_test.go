@@ -87,6 +87,7 @@ func (s storeSettings) values() map[string]string {
 		"retention.min-time":   model.Duration(s.minTime).String(),
 		"retention.grace":      model.Duration(s.grace).String(),
 		"retention.policies":   "[" + strings.Join(policies, ", ") + "]",
+		"downsample.widths":    "none",
 		"storage.month-copies": fmt.Sprint(!s.noMonthCopies),
 		"storage.disk-reserve": "0",
 	}
