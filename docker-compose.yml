@@ -19,7 +19,6 @@ services:
       VARVE_WEB_PROTECTED_MODE: "false" # the port is published on 127.0.0.1 only; add users before you change that
     volumes:
       - ./contrib/compose:/etc/varve/compose:ro
-      - ./docs/alerts.yml:/etc/varve/alerts.yml:ro
       - varve-data:/data
       - varve-backups:/backups
     stop_grace_period: 1m

@@ -129,6 +129,41 @@ func TestAChangedBuiltinAlertKeepsItsStateAndSummary(t *testing.T) {
 	n.shows(path, "redis does not respond")
 }
 
+func TestOwnAlertsAreOnByDefaultUnlessAFileHasThem(t *testing.T) {
+	folder := t.TempDir()
+	withBuiltinAlerts(t, folder) // It registers the alerts.
+	routes, path := filepath.Join(folder, "alertmanager.yml"), filepath.Join(folder, "a.rules")
+	putRuleFile(t, routes, "{route: {receiver: nobody}, receivers: [{name: nobody}]}")
+	files := withRuleFiles(t, folder, "--alertmanager.config.file="+routes)
+	n := startFull(t, t.TempDir(), func(c *config.Config, o *Options) {
+		files(c, o)
+		loaded, err := o.Reload()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Alertmanager, c.SelfScrape = loaded.Alertmanager, loaded.SelfScrape
+	})
+	n.runsIn("VarveRetentionWillDrop", definition.OwnAlerts)
+	n.runsIn("VarveBackupsFail") // Its severity is info.
+	for _, step := range []struct {
+		text string
+		on   bool
+	}{
+		{"groups: [{name: copy, rules: [{alert: VarveDown, expr: up == 0}]}]", false},
+		{"groups: [{name: copy, rules: [{alert: VarveDown, expr: up ==}]}]", false}, // The last good text stays in force.
+		{"groups: [{name: 'builtin:VarveDown', rules: [{alert: VarveDown, expr: up == 0}]}]", true},
+		{"groups: []", true},
+	} {
+		putRuleFile(t, path, step.text)
+		_ = n.Reload() // One text is broken.
+		if step.on {
+			n.runsIn("VarveRetentionWillDrop", definition.OwnAlerts)
+		} else {
+			n.runsIn("VarveRetentionWillDrop")
+		}
+	}
+}
+
 func TestOwnAlertsNeedOwnMetrics(t *testing.T) {
 	_, err := config.Load(config.Sources{Args: []string{"--rules.own-alerts", "--self-scrape.interval=0"}})
 	if err == nil || !strings.Contains(err.Error(), "stores none") {

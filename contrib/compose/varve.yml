@@ -13,4 +13,4 @@ scrape_configs:
       - targets: ["node-exporter:9100"]
 
 rules: {host-alerts: true}
-rule_files: [rules.yml, ../alerts.yml]
+rule_files: [rules.yml]

@@ -257,7 +257,7 @@ func TestChartConfigurationPassesCheckConfig(t *testing.T) {
 	o := render(t, exampleValues(t, "monitoring"))
 	wantAll(t, o["ConfigMap/varve"].(*core.ConfigMap).Data["rules-targets.yml"], "{{ $labels.instance }}")
 	report := command(t, artifact(t, hostName+"/varve"), append([]string{"check-config"}, o.mount(t)...)...)
-	wantAll(t, report, "scrape jobs: 6", "builtin:kubernetes-alerts: ok", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml", "varve-alerts.yml: ok")
+	wantAll(t, report, "scrape jobs: 6", "builtin:kubernetes-alerts: ok", "rules-targets.yml: ok (groups: 1, rules: 1)", "alertmanager.yml", "builtin:own-alerts: ok")
 }
 
 func TestChartServesSendersEarlyAndDeclaresUDP(t *testing.T) {

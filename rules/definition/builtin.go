@@ -45,10 +45,13 @@ func builtinTexts() map[string]string {
 
 func isBuiltin(path string) bool {
 	_, ok := builtinTexts()[path]
-	return ok
+	return ok || path == DefaultOwnAlerts
 }
 
 func (p Parser) builtin(path string) File {
+	if path == DefaultOwnAlerts {
+		return p.defaultOwnAlerts()
+	}
 	text := builtinTexts()[path]
 	if text == "" {
 		return File{Path: path, Errors: []error{errors.New("this program was built without these alerts")}}

@@ -20,6 +20,7 @@ type Rules struct {
 	ServiceAlerts    bool
 	KubernetesAlerts bool
 	OwnAlerts        bool
+	OwnAlertsAuto    bool // see Config.ownAlertsByDefault
 	PerTenantMax     int
 	ConcurrencyMax   int // 0: by the number of cores
 	ResendDelay      time.Duration
@@ -39,8 +40,8 @@ func (r *Rules) settings() []Setting {
 			value: boolValue{&r.ServiceAlerts}},
 		{Name: "rules.kubernetes-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for Kubernetes: failing workloads and Jobs, nodes and volumes. They read the metrics of kube-state-metrics and of the kubelets.",
 			value: boolValue{&r.KubernetesAlerts}},
-		{Name: "rules.own-alerts", Default: "false", Live: true, Help: "Evaluates the built-in alerts for Varve itself. They need a self-scrape.interval above 0.",
-			value: boolValue{&r.OwnAlerts}},
+		{Name: "rules.own-alerts", Default: "auto", Live: true, Help: "Evaluates the built-in alerts for Varve itself. They need a self-scrape.interval above 0. auto evaluates all but those of severity info, if an Alertmanager is configured and no rule file defines VarveDown.",
+			value: autoBoolValue{&r.OwnAlerts, &r.OwnAlertsAuto}},
 		{Name: "rules.max-per-tenant", Default: "10000", Live: true, Help: "Maximum number of rules that one tenant may store through the API; 0 means no limit. Rules in files do not count.",
 			value: countValue{&r.PerTenantMax}},
 		{Name: "rules.max-concurrency", Default: "auto", Help: "Maximum number of concurrent rule queries per tenant; all tenants together may run twice as many. auto is the number of cores, at least 4.",
@@ -88,8 +89,18 @@ func (c Config) RuleFiles() []string {
 	}
 	if c.Rules.OwnAlerts {
 		files = append(files, definition.OwnAlerts)
+	} else if c.ownAlertsByDefault() {
+		files = append(files, definition.DefaultOwnAlerts)
 	}
 	return files
+}
+
+// ownAlertsByDefault reports whether rules.own-alerts is auto, somebody would hear the alerts, and they have their metrics.
+func (c Config) ownAlertsByDefault() bool {
+	// Between rarer self-scrapes queries find no metrics, and VarveDown would fire.
+	hasMetrics := c.SelfScrape.Interval > 0 && c.SelfScrape.Interval <= c.Query.LookbackDelta
+	mayEvaluate := !c.Scrape.Forward.Agent && definition.HasOwnAlerts()
+	return c.Rules.OwnAlertsAuto && c.HasAlertmanager() && hasMetrics && mayEvaluate
 }
 
 // RuleParser reads rule files with the syntax that the settings allow.

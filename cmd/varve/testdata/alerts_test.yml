@@ -242,7 +242,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'varve_build_info{instance="n1"}', values: 1x90}
-      - {series: 'varve_tenant_culprit_refused{instance="n1", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 0x4 1x15 stale}
+      - {series: 'varve_tenant_culprit_refused{instance="n1", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 0x6 1x13 stale}
+      - {series: 'varve_tenant_culprit_series_per_second{instance="n1", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 900x20 stale}
       - {series: 'varve_tenant_culprit_refused{instance="n2", tenant="blue", metric="hits", label="path", culprit_job="api", rule="RULE"}', values: 0x20 stale}
       - {series: 'varve_series_memory_short{instance="n1"}', values: 1x60}
     promql_expr_test:
@@ -254,7 +255,7 @@ tests:
           - {labels: '{alertname="VarveSeriesLackMemory", instance="n1"}', value: 1}
     alert_rule_test:
       - alertname: VarveSeriesExplode
-        eval_time: 1m
+        eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: warning, tenant: blue, metric: hits, label: path, culprit_job: api, rule: RULE}
             exp_annotations:
@@ -263,7 +264,7 @@ tests:
               action: Run `varve status`. A first load of series that you expect needs nothing.
               runbook_url: /#/manual?page=metrics/CARDINALITY&section=end-an-explosion
       - alertname: VarveSeriesExplode
-        eval_time: 6m
+        eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: warning, tenant: blue, metric: hits, label: path, culprit_job: api, rule: RULE}
             exp_annotations:
@@ -271,6 +272,41 @@ tests:
               description: 'Series grow fast in the metric hits of the job api by the label path. The new series are refused. Add to metric_relabel_configs: RULE'
               action: Run `varve status`. A first load of series that you expect needs nothing.
               runbook_url: /#/manual?page=metrics/CARDINALITY&section=end-an-explosion
+  - name: a move from Prometheus fires nothing
+    interval: 1m
+    input_series:
+      - {series: 'varve_build_info{job="varve", instance="n1"}', values: 1x600}
+      # An import takes half of the disk in half an hour.
+      - {series: 'varve_kv_free_bytes{job="varve", instance="n1"}', values: 1000-16x30 520-0.01x570}
+      - {series: 'varve_kv_reserve_bytes{job="varve", instance="n1"}', values: 10x600}
+      # The first load of a large metric is followed by the usual churn.
+      - {series: 'varve_tenant_culprit_refused{job="varve", instance="n1", metric="hits"}', values: 0x11 stale}
+      - {series: 'varve_tenant_culprit_series_per_second{job="varve", instance="n1", metric="hits"}', values: 9000 3000 2x9 stale}
+      - {series: 'prometheus_notifications_dropped_total{job="prometheus", instance="old"}', values: 0+1x600}
+      - {series: 'prometheus_remote_storage_samples_failed_total{job="prometheus", instance="old"}', values: 0+1x600}
+      - {series: 'alertmanager_notifications_failed_total{job="alertmanager", instance="old"}', values: 0+1x600}
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[7h])
+        eval_time: 7h
+  - name: a disk fills steadily or in hourly steps, and notifications fail
+    interval: 5m
+    input_series:
+      - {series: 'varve_build_info{instance="n1"}', values: 1x90}
+      - {series: 'varve_kv_free_bytes{instance="n1"}', values: 1000-5x90}
+      - {series: 'varve_kv_free_bytes{instance="n2"}', values: 1000x11 940x11 880x11 820x11 760x11 700x11 640x11}
+      - {series: 'varve_kv_reserve_bytes{instance="n1"}', values: 10x90}
+      - {series: 'varve_kv_reserve_bytes{instance="n2"}', values: 10x90}
+      - {series: 'alertmanager_notifications_failed_total{instance="n1"}', values: 0+1x90}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="VarveDiskFillsSoon", instance="n1"}', value: 1}
+          - {labels: '{alertname="VarveNotificationsFail", instance="n1"}', value: 1}
+      - expr: count(ALERTS{alertname="VarveDiskFillsSoon", alertstate="firing", instance="n2"})
+        eval_time: 5h
+        exp_samples:
+          - {labels: '{}', value: 1}
   - name: restarts and changes of leader fire nothing
     interval: 1m
     input_series:

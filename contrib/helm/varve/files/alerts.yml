@@ -7,6 +7,9 @@
 # A restart or a change of leader fails some requests. So a rule on such failures has a
 # range well below its "for": one burst then pages nobody.
 #
+# Prometheus and Alertmanager have some metrics of the same names. A rule on these joins
+# varve_build_info, so that a scraped or imported Prometheus does not page as Varve.
+#
 # Each runbook_url opens the manual that Varve serves. If a Prometheus evaluates these
 # rules, put the address of a Varve in place of the template at the start of each URL.
 groups:
@@ -36,8 +39,16 @@ groups:
           summary: The disk reserve is reached, and writes get 503 unless most replicas have space
           action: Make space as `varve status` advises; senders keep their samples, and writing goes on by itself.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
+      # One import bends the trend for hours. So the space must also be falling now, or have fallen at half
+      # that pace in each of the last two periods of compaction.
       - alert: VarveDiskFillsSoon
-        expr: predict_linear(varve_kv_free_bytes[6h], 86400) < varve_kv_reserve_bytes and varve_kv_free_bytes >= 0
+        expr: |-
+          predict_linear(varve_kv_free_bytes[6h], 86400) < varve_kv_reserve_bytes and varve_kv_free_bytes >= 0
+          and (
+            varve_kv_free_bytes + 96 * (min_over_time(varve_kv_free_bytes[15m]) - min_over_time(varve_kv_free_bytes[15m] offset 15m)) < varve_kv_reserve_bytes
+            or varve_kv_free_bytes + 24 * delta(varve_kv_free_bytes[2h]) < varve_kv_reserve_bytes
+            and varve_kv_free_bytes + 24 * delta(varve_kv_free_bytes[2h] offset 2h) < varve_kv_reserve_bytes
+          )
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -259,8 +270,16 @@ groups:
           summary: Memory is nearly used up
           action: Lower `query.max-samples` or `query.max-concurrency`, send fewer series, or add memory.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory-oom'
+      # The first load of a large metric looks like an explosion. So stored series must still grow after five minutes.
       - alert: VarveSeriesExplode
-        expr: max by (tenant, metric, label, culprit_job, rule) (max_over_time(varve_tenant_culprit_refused[2m]))
+        expr: |-
+          max by (tenant, metric, label, culprit_job, rule) (
+            max_over_time(varve_tenant_culprit_refused[2m]) > 0
+            or max_over_time(varve_tenant_culprit_refused[2m]) and on (tenant, metric, label, culprit_job) (
+              max_over_time(varve_tenant_culprit_series_per_second[2m]) > 0.1 * max_over_time(varve_tenant_culprit_series_per_second[15m])
+              and on (tenant, metric, label, culprit_job) varve_tenant_culprit_refused offset 5m
+            )
+          )
         labels: {severity: warning}
         annotations:
           summary: A metric or a label brings many new series
@@ -417,7 +436,7 @@ groups:
   - name: varve-notifications
     rules:
       - alert: VarveNotificationsFail
-        expr: sum by (instance, integration) (increase(alertmanager_notifications_failed_total[15m])) > 0
+        expr: sum by (instance, integration) (increase(alertmanager_notifications_failed_total[15m]) and on (job, instance) varve_build_info) > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -425,7 +444,7 @@ groups:
           action: The log names the receiver and its response. Route this alert to a second receiver.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
       - alert: VarveAlertsNotDelivered
-        expr: increase(prometheus_notifications_dropped_total[5m]) > 0 or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
+        expr: increase(prometheus_notifications_dropped_total[5m]) > 0 and on (job, instance) varve_build_info or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -661,7 +680,7 @@ groups:
           action: "`/api/v1/status/forward` has the times in `lastInferred`. Compare that range if every sample counts."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
       - alert: VarveForwardingRefused
-        expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m])) > 0
+        expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m]) and on (job, instance) varve_build_info) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -3,9 +3,7 @@
 {{- range $file, $rules := .Values.rules }}
 {{- $_ := set $files (printf "rules-%s" $file) (kindIs "string" $rules | ternary $rules (toYaml $rules)) }}
 {{- end }}
-{{- if (.Values.alerts | default dict).enabled }}
-{{- $_ := set $files "varve-alerts.yml" (.Files.Get "files/alerts.yml") }}
-{{- end }}
+{{- include "varve.setDefault" (list $config "rules" "own-alerts" (not (not (.Values.alerts | default dict).enabled))) }}
 {{- $patterns := keys $files | sortAlpha }}
 {{- range .Values.ruleConfigMaps }}
 {{- $patterns = append $patterns (printf "../rules/%s/*" .) }}
