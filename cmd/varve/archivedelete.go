@@ -64,6 +64,7 @@ func (c *archiveClient) deleteCommand() *cobra.Command {
 		}
 		return c.delete(ctx, f, target)
 	})
+	cmd.PreRunE = refuseEmptyBounds
 	set := cmd.Flags()
 	set.StringArrayVar(&match, "match", nil, "selector of the series; may be repeated (required)")
 	set.StringVar(&c.start, "start", "", "start of the time range; a day begins at midnight UTC")

@@ -56,6 +56,7 @@ func (p *program) correctCommand() *cobra.Command {
 		}
 	}
 	cmd := newCommand("correct", "rename stored series, or replace their values", correctHelp, c.run)
+	cmd.PreRunE = refuseEmptyBounds
 	set := cmd.Flags()
 	bindAddress(set, &c.in.url, "address of the server")
 	set.StringArrayVar(&c.in.match, "match", nil, "selector of the series to rename")

@@ -40,6 +40,17 @@ func bindDuration(set *pflag.FlagSet, to *time.Duration, name string, otherwise 
 	set.Var(duration{to}, name, usage)
 }
 
+// refuseEmptyBounds is the PreRunE of a command that deletes samples. An empty --start or --end, as from a script's
+// unset variable, would stand for all time.
+func refuseEmptyBounds(cmd *cobra.Command, _ []string) error {
+	for _, name := range []string{"start", "end"} {
+		if f := cmd.Flags().Lookup(name); f.Changed && f.Value.String() == "" {
+			return fmt.Errorf("%w: --%s is empty, so nothing is changed: give it a value, or leave it out", errUsage, name)
+		}
+	}
+	return nil
+}
+
 // flagError turns an error in the flags into one of usage that says what may have been meant.
 func flagError(cmd *cobra.Command, err error) error {
 	unknown, ok := errors.AsType[*pflag.NotExistError](err)

@@ -79,10 +79,7 @@ func refuseArchived(ctx context.Context, d ArchiveDeletion, outcome string) erro
 // deleteArchived deletes from the disks first. No upload publishes the samples after that, so the catalog then lists
 // all pieces that have them.
 func (a *API) deleteArchived(ctx context.Context, c *call) (answer, error) {
-	if err := archiveRule.CheckForm(c.params.values); err != nil {
-		return answer{}, badData(err)
-	}
-	l, err := a.parseDeletion(c)
+	l, err := a.parseDeletion(c, archiveRule)
 	if err != nil {
 		return answer{}, err
 	}

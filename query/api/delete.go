@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"mime"
 	"slices"
 	"strconv"
 	"strings"
@@ -53,7 +54,7 @@ func (d Deleted) tell(header *fasthttp.ResponseHeader) {
 // deleteSeries answers when the samples are gone. A client that leaves does not
 // stop the deletion.
 func (a *API) deleteSeries(ctx context.Context, c *call) error {
-	l, err := a.parseDeletion(c)
+	l, err := a.parseDeletion(c, deleteRule)
 	if err != nil {
 		return err
 	}
@@ -86,27 +87,13 @@ func (a *API) deleteStored(ctx context.Context, c *call, l lookup) (Deleted, err
 	return deleter.Delete(context.WithoutCancel(ctx), l.selectors, milliseconds(l.start), milliseconds(l.end))
 }
 
-// warnOfDeletion names the stores that keep the samples, an empty filter, and an unknown parameter.
-// Prometheus accepts such a parameter, but a misspelt start or end widens the deletion.
+// warnOfDeletion names the stores that keep the samples.
 func (a *API) warnOfDeletion(c *call) {
-	header := &c.http.Response.Header
-	names := slices.Sorted(maps.Keys(c.params.values))
-	for _, name := range names {
-		if name != "match[]" && name != "start" && name != "end" && !strict.IsFilter(name) {
-			strict.Warn(header, fmt.Sprintf("the deletion has ignored %.64q: it reads only match[], start, end and filters", name))
-			break
-		}
-	}
-	for _, name := range names {
-		if strict.IsFilter(name) && slices.Contains(c.params.all(name), "") {
-			strict.Warn(header, "the deletion has ignored an empty "+name)
-		}
-	}
 	if a.deps.Undeleted == nil {
 		return
 	}
 	if warning := a.deps.Undeleted(c.http); warning != "" {
-		strict.Warn(header, warning)
+		strict.Warn(&c.http.Response.Header, warning)
 	}
 }
 
@@ -138,18 +125,13 @@ func accepted(c *call, reason string) error {
 func Unavailable(err error) error { return &failure{kindUnavailable, err} }
 
 // parseDeletion reads the selectors and the range of a deletion. The selectors include the call's filter.
-func (a *API) parseDeletion(c *call) (lookup, error) {
+func (a *API) parseDeletion(c *call, rule strict.Rule) (lookup, error) {
 	p := c.params
 	if err := p.wellFormed(); err != nil {
 		return lookup{}, err
 	}
-	for _, name := range slices.Sorted(maps.Keys(p.values)) {
-		if (strings.HasPrefix(name, "extra_") || strings.HasPrefix(name, "extra-")) && !strict.IsFilter(name) {
-			return lookup{}, badData(fmt.Errorf("%.64q is not a filter, so nothing is deleted: write extra_label or extra_filters[]", name))
-		}
-	}
-	if n := c.narrowing; n.filter == nil && n.void != "" {
-		return lookup{}, badData(fmt.Errorf("%s is empty or {}, so nothing is deleted: leave it out to delete all that match[] selects", n.void))
+	if err := checkDeletion(c, rule); err != nil {
+		return lookup{}, badData(fmt.Errorf("nothing is deleted: %w", err))
 	}
 	if len(p.all("match[]")) == 0 {
 		return lookup{}, badData(errors.New("no match[] parameter provided"))
@@ -163,6 +145,40 @@ func (a *API) parseDeletion(c *call) (lookup, error) {
 	}
 	l.selectors, err = query.Narrow(c.narrowing.filter, l.selectors)
 	return l, err
+}
+
+// checkDeletion refuses what would widen a deletion unnoticed, such as a misspelt bound or a script's unset variable.
+func checkDeletion(c *call, rule strict.Rule) error {
+	p := c.params
+	if err := rule.CheckForm(p.values); err != nil {
+		return err
+	}
+	if hasUnreadBody(&c.http.Request.Header) {
+		return errors.New("the body is no form, so its parameters would be ignored: send them in the URL, or as " + formType)
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.values)) {
+		narrows := name == "start" || name == "end" || strict.IsFilter(name)
+		if narrows && slices.Contains(p.all(name), "") {
+			return fmt.Errorf("%s is empty: give it a value, or leave it out", name)
+		}
+	}
+	for _, pair := range p.all("extra_label") {
+		if name, value, _ := strings.Cut(pair, "="); value == "" {
+			return fmt.Errorf("extra_label has no value for %.64q: select series that lack a label with match[]", name)
+		}
+	}
+	if void := c.narrowing.void; void != "" {
+		return fmt.Errorf("%s is empty or {}: leave it out to delete all that match[] selects", void)
+	}
+	return nil
+}
+
+// hasUnreadBody reports whether a request has a body that readParams passes over. Libraries send {} or null for none.
+func hasUnreadBody(h *fasthttp.RequestHeader) bool {
+	const chunked = -1
+	kind, _, _ := mime.ParseMediaType(string(h.ContentType())) // An unreadable type is no form either.
+	isForm := kind == formType || kind == "multipart/form-data"
+	return !isForm && (h.ContentLength() == chunked || h.ContentLength() > len("null"))
 }
 
 // cleanTombstones has nothing to wait for: what a deletion was answered for is

@@ -56,10 +56,7 @@ type DeletionReacher interface {
 
 // previewDeletion takes the parameters of deleteSeries and changes nothing.
 func (a *API) previewDeletion(ctx context.Context, c *call) (answer, error) {
-	if err := previewRule.CheckForm(c.params.values); err != nil {
-		return answer{}, badData(err)
-	}
-	l, err := a.parseDeletion(c)
+	l, err := a.parseDeletion(c, previewRule)
 	if err != nil {
 		return answer{}, err
 	}

@@ -191,19 +191,28 @@ func FuzzFilters(f *testing.F) {
 	})
 }
 
-func TestADeletionRefusesAMisspeltFilterAndWarnsOfAnEmptyOne(t *testing.T) {
+func TestADeletionRefusesWhatWouldWidenIt(t *testing.T) {
 	a := teamsAPI(t)
-	for _, name := range []string{"extra_labels", "extra_label[]", "extra-label"} {
-		code, body := narrowed{url: name + "=team=a", form: "match[]=pay"}.send(t, a, "admin/tsdb/delete_series")
-		if code != 400 || !strings.Contains(body, "is not a filter") {
-			t.Error(name, code, body)
+	for parameters, reason := range map[string]string{
+		"from=1&to=2": "unknown parameter", "start=1&stop=2": "unknown parameter", "limit=1": "unknown parameter",
+		"extra_labels=team=a": "unknown parameter", "extra-label=team=a": "unknown parameter", "end=1&end=2": "given twice",
+		"start=&end=2": "start is empty", "start=1&end": "end is empty", "extra_label=": "extra_label is empty",
+		"extra_filters[]=&extra_label=team=a": "extra_filters[] is empty", "extra_label=team=": "has no value",
+	} {
+		for _, path := range []string{"admin/tsdb/delete_series", "admin/deletions/preview", "admin/archive/delete"} {
+			for _, request := range []narrowed{{url: parameters, form: "match[]=pay"}, {form: "match[]=pay&" + parameters}} {
+				if code, body := request.send(t, a, path); code != 400 || !strings.Contains(body, reason) {
+					t.Errorf("%s, %q: %d %s", path, request, code, body)
+				}
+			}
 		}
 	}
-	for value, warns := range map[string]bool{"": true, "team=a": false} {
-		c := &call{http: new(fasthttp.RequestCtx), params: &params{values: map[string][]string{"extra_label": {value}}}}
-		a.warnOfDeletion(c)
-		if got := string(c.http.Response.Header.Peek("Varve-Warning")); strings.Contains(got, "empty extra_label") != warns {
-			t.Errorf("%q: %q", value, got)
+	for body, unread := range map[string]bool{"": false, "{}": false, `{"start":1}`: true} {
+		var h fasthttp.RequestHeader
+		h.SetContentType("application/json")
+		h.SetContentLength(len(body))
+		if hasUnreadBody(&h) != unread {
+			t.Errorf("the body %q counts as unread: %v", body, !unread)
 		}
 	}
 }
@@ -215,7 +224,7 @@ func TestADeletionRefusesAFilterWithoutMatchers(t *testing.T) {
 		{url: `extra_filters={team="a"}&extra_filters={}`}: true,
 		{header: "\n"}:   true,
 		{header: "a:{}"}: true,
-		{url: "extra_filters[]={}&extra_label=team=a"}: false,
+		{url: "extra_filters[]={}&extra_label=team=a"}: true,
 		{}: false,
 	} {
 		n.form = "match[]=pay"

@@ -14,6 +14,7 @@ var (
 		"max_source_resolution partial gaps dialect").WithFilters()
 	whyRule     = strict.Parameters("query time start end step timeout lookback_delta max_source_resolution gaps dialect").WithFilters()
 	archiveRule = strict.Parameters("match[] start end resume").WithFilters()
+	deleteRule  = strict.Parameters("match[] start end timeout").WithFilters()
 	previewRule = strict.Parameters("match[] start end timeout partial count").WithFilters()
 )
 
