@@ -76,7 +76,7 @@ func TestTheHostAlertsCoverACollector(t *testing.T) {
 			node.page[`system_network_packets_total{network_io_direction="receive"}`] = m * 60
 			exporter.page[`node_cpu_seconds_total{cpu="0"}`] = m * 60
 		}
-		want := []string{"firing HostMemoryLow /app"}
+		want := []string{"firing HostMemoryLow /app", "firing HostNetworkErrors /idle"}
 		for _, alert := range strings.Fields("RestartsOften CPUBusy MemoryLow DiskAlmostFull DiskFillsSoon InodesLow DiskReadOnly NetworkErrors") {
 			want = append(want, "firing Host"+alert+" web1/web1", "firing Host"+alert+" /old")
 		}
@@ -86,5 +86,43 @@ func TestTheHostAlertsCoverACollector(t *testing.T) {
 		f.hear(12, "firing HostDown web1/web1") // Its other alerts go on.
 		f.wantSummary("web1 has stopped sending samples")
 		f.wantSeries(`builtin:host_silent{agent="web1", host_name="web1", instance="web1", state=""}`, 1)
+	})
+}
+
+// usualCollector starts a Collector that sends neither the attribute agent nor the limit of the memory.
+func (f *fleet) usualCollector(host string, used, cached float64, more ...string) *exporter {
+	e := f.collector("", host)
+	e.labels = labels.FromStrings(append(more, "host_name", host)...)
+	delete(e.page, "system_memory_limit_bytes")
+	for state, bytes := range map[string]float64{"used": used, "cached": cached, "buffered": 0, "free": 100 - used - cached, "slab_reclaimable": 9} {
+		e.page[fmt.Sprintf(`system_memory_usage_bytes{state=%q}`, state)] = bytes
+	}
+	return e
+}
+
+//test:unraced
+func TestACollectorWithItsUsualFilePages(t *testing.T) {
+	simulateFleet(t, func(f *fleet) {
+		f.usualCollector("full", 99, 0)
+		f.usualCollector("cache", 20, 79)
+		moved := f.usualCollector("moved", 50, 0)
+		unnamed := f.usualCollector("", 50, 0) // as before otlp.separate-resources
+		unnamed.labels = labels.EmptyLabels()
+		leaving := []*exporter{
+			moved, unnamed, f.usualCollector("dead", 50, 0),
+			f.usualCollector("laptop", 50, 0, "ephemeral", "true"),
+			f.usualCollector("app", 99, 0, "job", "shop"),
+			f.usualCollector("script", 50, 0, "process_pid", "7"),
+			f.usualCollector("pod", 50, 0, "k8s_pod_name", "pod"),
+			f.usualCollector("3f4e5d6c7b8a", 50, 0),
+		}
+		f.hear(20, "firing HostMemoryLow /full")
+		stopAll(leaving...)
+		f.usualCollector("moved", 50, 0, "os_type", "linux")
+		f.hear(6, "firing HostDown /dead")
+		f.wantSummary("dead has stopped sending samples")
+		f.hear(70)
+		f.usualCollector("dead", 50, 0)
+		f.hear(5, "resolved HostDown /dead")
 	})
 }

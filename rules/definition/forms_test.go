@@ -3,6 +3,7 @@ package definition
 import (
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/prometheus/model/labels"
@@ -67,7 +68,8 @@ func checkSelector(t *testing.T, rule string, s *parser.VectorSelector, parents 
 			continue
 		}
 		adds := a.Op == parser.SUM || a.Op == parser.AVG || a.Op == parser.COUNT
-		if adds && !slices.ContainsFunc(a.Grouping, func(name string) bool { return requiresLabel(s, name) }) {
+		anyLabelsSuit := strings.HasPrefix(rule, "builtin:collector_network_") // The alert divides one metric by another.
+		if adds && !anyLabelsSuit && !slices.ContainsFunc(a.Grouping, func(name string) bool { return requiresLabel(s, name) }) {
 			t.Errorf("%s: %s without %v reads %s, which requires none of these labels", rule, a.Op, a.Grouping, s)
 		}
 	}

@@ -4,7 +4,7 @@ groups:
   # Finds the hosts whose agents have stopped sending. Each value is the time of a target's last sample.
   #  1. An agent with the label agent is alive while up, or a Collector's host metrics, arrive with that name.
   #     Its death pages for each host, or once. A host that stops while the name goes on gets a warning.
-  #  2. Without that label, only a host can be silent, and only while no other sender reports its machine.
+  #  2. Without that label, only a host or a Collector can be silent, and only while no other sender reports its machine.
   - name: silent-hosts
     interval: 30s
     rules:
