@@ -251,8 +251,7 @@ func TestOffsetsWithinWindows(t *testing.T) {
 	}
 }
 
-// TestKeptResultsKnowNewWindows asks between the ends of windows, where these answer
-// otherwise than samples, before and after a day gets its windows.
+// TestKeptResultsKnowNewWindows asks between the ends of windows, before and after a day gets its windows.
 func TestKeptResultsKnowNewWindows(t *testing.T) {
 	const days = 6
 	now := thinnedFrom + (days-2)*day

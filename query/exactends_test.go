@@ -100,18 +100,17 @@ func TestAlertsSeeTheNewestSamples(t *testing.T) {
 	}
 }
 
-// TestLastStepOfAGraphIsExact asks for steps between the ends of windows, with and without
+// TestAGraphBetweenWindowsIsExact asks for steps between the ends of windows, with and without
 // kept results.
-func TestLastStepOfAGraphIsExact(t *testing.T) {
+func TestAGraphBetweenWindowsIsExact(t *testing.T) {
 	const now = thinnedFrom + 3*day + hour + 34*60_000
 	from := Local(openNewest(t, now), series.DefaultTenant)
 	engine := New(Options{CacheBytes: 8 << 20, CacheCostMin: -1})
-	const warning = "PromQL warning: max_over_time is approximate, as its steps fall between the ends of windows of 1h for 2023-12-09..2023-12-12; " +
-		"start at a multiple of 1h, or set max_source_resolution=raw"
 	for _, end := range []int64{now + hour, now, now} {
 		got := askThinned(t, engine, from, `max_over_time(temp[1d])`, now-2*day, end, hour, 0)
-		if got.points["{}"][end] != 99 || !slices.Equal(got.warnings, []string{warning}) {
-			t.Errorf("last step %v, warnings %q", got.points["{}"][end], got.warnings)
+		want := askThinned(t, New(Options{ReferenceOnly: true}), from, `max_over_time(temp[1d])`, now-2*day, end, hour, 0)
+		if err := agree(got, want, 0); err != nil || got.points["{}"][end] != 99 || len(got.warnings) > 0 {
+			t.Errorf("last step %v, warnings %q: %v", got.points["{}"][end], got.warnings, err)
 		}
 	}
 	// Narrower windows that end at the steps are exact.

@@ -79,13 +79,10 @@ var aboutExpression = regexp.MustCompile(`(?s)^PromQL warning: .* \(\d+:\d+\)$`)
 // aboutData matches the warnings of resolutions, of damage, and of a node without a majority.
 var aboutData = regexp.MustCompile(`^PromQL warning: |^incomplete answer|this answer may lack`)
 
-// samplesKept ends the warning that a server has chosen windows for days of which it has all samples.
-const samplesKept = "or set max_source_resolution=raw"
-
 // Incomplete reports whether a warning of a query says that data is lacking: the answer leaves it
 // out, or is approximate because samples are gone.
 func Incomplete(warning string) bool {
-	return aboutData.MatchString(warning) && !aboutExpression.MatchString(warning) && !strings.HasSuffix(warning, samplesKept)
+	return aboutData.MatchString(warning) && !aboutExpression.MatchString(warning)
 }
 
 // joinTimes appends a list of ranges such as "a..b, c..d" to another, and unites two ranges

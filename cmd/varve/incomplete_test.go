@@ -27,8 +27,6 @@ func TestCommandsFailOnIncompleteAnswers(t *testing.T) {
 		"PromQL warning: quantile value should be between 0 and 1, got 2 (1:10)":                        0,
 
 		"PromQL warning: rate is approximate, as its steps fall between the ends of windows of 5m: samples are gone for " + gone: 1,
-		"PromQL warning: rate is approximate, as its steps fall between the ends of windows of 5m for " + gone +
-			"; start at a multiple of 5m, or set max_source_resolution=raw": 0,
 	} {
 		if code, stdout, stderr := ask(t, "query", "--url="+s.URL, warning); code != want || !strings.Contains(stdout, "42") {
 			t.Errorf("%s: exit code %d, want %d: %s%s", warning, code, want, stdout, stderr)

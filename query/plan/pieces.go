@@ -57,19 +57,20 @@ func (d *reading) aligned(width int64) bool {
 }
 
 // width returns that of the windows which steps read of a part, 0 for samples. They look
-// at nothing before mint. Exact windows come first, then those that answer as of their
-// last end, then samples, then the finest windows.
+// at nothing before mint. Exact windows come first, then samples, then windows that answer
+// as of their last end, then the finest windows.
 func (d *reading) width(c Coverage, mint int64) int64 {
 	if c.Incomplete && c.hasSamples(mint) {
 		return 0
 	}
-	for _, suits := range []func(int64) bool{d.aligned, d.divides} {
-		if w := d.coarsestOf(c, suits); w > 0 {
-			return w
-		}
+	if w := d.coarsestOf(c, d.aligned); w > 0 {
+		return w
 	}
 	if c.hasSamples(mint) || len(c.Widths) == 0 {
 		return 0
+	}
+	if w := d.coarsestOf(c, d.divides); w > 0 {
+		return w
 	}
 	return c.Widths[0]
 }

@@ -30,7 +30,7 @@ var answerable = map[string]bool{
 // coarsest windows that answer what is asked. It warns of every answer that is not
 // that of the samples.
 func resolution(t *Tree) []string {
-	r := &resolver{tree: t, warned: map[warning][]Source{}}
+	r := &resolver{tree: t, warned: map[string][]Source{}}
 	r.samplesOnly = t.Root.Unwrap().Kind == KindSubquery
 	r.visit(t.Root, nil)
 	t.Infos, t.Warnings = r.infos(), r.warnings()
@@ -40,14 +40,11 @@ func resolution(t *Tree) []string {
 // resolver walks a tree.
 type resolver struct {
 	tree   *Tree
-	read   []Source             // of all selectors, with those that are read raw
-	warned map[warning][]Source // the parts that each warning names
+	read   []Source            // of all selectors, with those that are read raw
+	warned map[string][]Source // the parts that each warning names
 	// samplesOnly is set in a result that is a range vector, and in info, which compares the times of samples.
 	samplesOnly bool
 }
-
-// warning is the text before and after the parts of time that it names.
-type warning struct{ before, after string }
 
 // visit resolves the selectors below n. function is the one that a range vector, or
 // a selector whose timestamps are asked for, is an argument of.
@@ -165,18 +162,14 @@ func (r *resolver) judgeRun(d *reading, p *Piece) {
 	mint, maxt := p.Mint+d.far, d.looks(p.Grid.Last())
 	for _, from := range p.From {
 		width := widthText(from.Width)
-		between := fmt.Sprintf("%s is approximate, as its steps fall between the ends of windows of %s", d.what, width)
 		for _, c := range within(d.parts, max(from.Min, mint), min(from.Max, maxt)) {
 			switch {
 			case !d.allows(from.Width):
 				r.lack(d.tooWide(from.Width), c)
 			case !d.divides(from.Width):
 				r.lack(fmt.Sprintf("%s is computed from windows of %s, which do not divide its step, range and offset", d.what, width), c)
-			case d.aligned(from.Width):
-			case c.hasSamples(mint):
-				r.warn(warning{between + " for ", "; start at a multiple of " + width + ", or set max_source_resolution=raw"}, c)
-			default:
-				r.lack(between, c)
+			case !d.aligned(from.Width):
+				r.lack(fmt.Sprintf("%s is approximate, as its steps fall between the ends of windows of %s", d.what, width), c)
 			}
 		}
 	}
@@ -285,11 +278,7 @@ func within(parts []Coverage, mint, maxt int64) []Coverage {
 
 // lack notes that a part has not what is needed.
 func (r *resolver) lack(text string, c Coverage) {
-	r.warn(warning{before: text + ": samples are gone for "}, c)
-}
-
-func (r *resolver) warn(w warning, c Coverage) {
-	r.warned[w] = addSource(r.warned[w], Source{c.Min, c.Max, 0})
+	r.warned[text] = addSource(r.warned[text], Source{c.Min, c.Max, 0})
 }
 
 // note notes what is read of parts.
@@ -328,8 +317,8 @@ func (r *resolver) infos() (texts []string) {
 
 // warnings tells what could not be read, and what is approximate.
 func (r *resolver) warnings() (texts []string) {
-	for w, parts := range r.warned {
-		texts = append(texts, w.before+spans(parts, -1)+w.after)
+	for text, parts := range r.warned {
+		texts = append(texts, text+": samples are gone for "+spans(parts, -1))
 	}
 	slices.Sort(texts)
 	return texts
