@@ -88,7 +88,7 @@ func TestResponses(t *testing.T) {
 		{code: 200, entry: protocol2, shown: "did not confirm remote write 2.0"},
 		{code: 0, entry: "remote_timeout: 2s", shown: "did not respond within remote_timeout (2s)"},
 		{code: 429, entry: "queue_config: {retry_on_http_429: true}", shown: "429"},
-		{code: 429, shown: "had samples refused", lost: true},
+		{code: 429, shown: "429"},
 		{code: 400, shown: "400 Bad Request: why", lost: true},
 		{code: 500, entry: "queue_config: {sample_age_limit: 15s}", lost: true},
 	} {

@@ -319,6 +319,30 @@ func TestABacklogWaitsForARateLimit(t *testing.T) {
 	}
 }
 
+func TestAShortRateLimitLosesNothing(t *testing.T) {
+	withNode(t, func(n *node) {
+		var limited atomic.Bool
+		r := n.receive("to", func(w http.ResponseWriter, _ *http.Request) bool {
+			if !limited.Load() {
+				return false
+			}
+			http.Error(w, "slow down", http.StatusTooManyRequests)
+			return true
+		})
+		n.configure("to")
+		n.start()
+		want := samples{}
+		for _, seconds := range []int{15, 15, 60, 15, 100} {
+			limited.Store(true)
+			n.writeEach(time.Second, seconds, want)
+			limited.Store(false)
+			n.writeEach(time.Second, 60, want)
+		}
+		time.Sleep(settled)
+		n.expect(r, want)
+	})
+}
+
 // The limit is below the inflow, or admits nothing. Waiting would only make all samples late.
 func TestARateLimitThatIsTooLowLeavesGaps(t *testing.T) {
 	for _, burst := range []float64{100, 0} {

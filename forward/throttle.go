@@ -48,7 +48,7 @@ func (s *sender) postPaced(ctx context.Context, items []item, body []byte, diges
 	if !t.wait(ctx, share, s.steady) {
 		return outcome{verdict: again, err: context.Cause(ctx)}
 	}
-	began, waited := s.steady(), s.now()-s.round.oldest
+	began := s.steady()
 	start := time.Now()
 	o := s.post(ctx, items, body, digest, attempt)
 	s.state.counts.seconds.Observe(time.Since(start).Seconds())
@@ -57,12 +57,11 @@ func (s *sender) postPaced(ctx context.Context, items []item, body []byte, diges
 		return o
 	}
 	now := s.steady()
-	behind := s.client.budget.full || waited > (time.Duration(queue.BatchSendDeadline)+time.Second).Milliseconds()
 	o.verdict = refused
 	if queue.RetryOnRateLimit {
 		o.verdict = again
 		t.slow(began, now, o.wait, time.Duration(queue.MinBackoff), time.Duration(queue.MaxBackoff))
-	} else if samplesOf(o.written) == 0 && t.waits(behind, now) && s.client.budget.borrow() {
+	} else if samplesOf(o.written) == 0 && t.waits(now) && s.client.budget.borrow() {
 		o.verdict = again
 		o.wait = min(o.wait, patience)
 		t.slow(began, now, o.wait, max(time.Duration(queue.MinBackoff), o.wait/4), spacingMax)
@@ -143,8 +142,8 @@ func (t *throttle) slow(began, now int64, wait, least, most time.Duration) {
 	}
 }
 
-// waits decides whether a refused request is repeated, although Prometheus would drop it. Behind says that it is part of a backlog.
-func (t *throttle) waits(behind bool, now int64) bool {
+// waits decides whether a refused request is repeated, although Prometheus would drop it.
+func (t *throttle) waits(now int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.dropping != 0 && now-t.dropping < calmFor.Milliseconds() || t.stuck != 0 && now-t.stuck >= patience.Milliseconds() ||
@@ -152,7 +151,7 @@ func (t *throttle) waits(behind bool, now int64) bool {
 		t.giveUpLocked(now)
 		return false
 	}
-	return behind || t.checked != 0
+	return true
 }
 
 func (t *throttle) giveUpLocked(now int64) {
