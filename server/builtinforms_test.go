@@ -17,6 +17,7 @@ func TestDashboardsLeaveOutSeriesOfOtherForms(t *testing.T) {
 		`system_cpu_load_average_1m{host_name="a"}`:                                                                0,
 		`system_cpu_time_seconds_total{host_name="a",system_cpu_state="idle"}`:                                     1,
 		`system_network_io_bytes_total{host_name="a",device="eth0",direction="receive"}`:                           1,
+		`system_network_io_bytes_total{host_name="a",device="br0",direction="receive"}`:                            1,
 		`system_network_io_bytes_total{host_name="a",job="sdk",direction="receive"}`:                               1000,
 		`http_client_duration_milliseconds_count{job="a",net_peer_name="no-response",http_method="GET"}`:           1,
 		`http_client_duration_milliseconds_count{job="a",net_peer_name="healthy",http_response_status_code="200"}`: 1,

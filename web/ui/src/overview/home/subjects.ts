@@ -89,7 +89,7 @@ async function ofHosts(has: Inventory): Promise<Subject[]> {
   })
   const [cores, memories] = await Promise.all([
     hosts <= cpuHostsMax ? has.count(`{__name__=~"node_cpu_seconds_total|${collector.cpu}", mode=~"idle|", ${unread}}`) : 0,
-    has.count(`{__name__=~"node_memory_MemAvailable_bytes|system_memory_limit_bytes|system_memory_utilization_ratio", state=~"used|", ${unread}}`),
+    has.count(`{__name__=~"node_memory_MemAvailable_bytes|system_memory_usage_bytes|system_memory_utilization_ratio", state=~"used|", ${unread}}`),
   ])
   const cpuUsed = 'clamp_min(1 - avg without (cpu, mode) (irate(node_cpu_seconds_total{mode="idle"}[5m])), 0)'
   return [

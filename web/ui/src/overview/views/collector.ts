@@ -19,6 +19,8 @@ export function collectorExpressions(hosts: string, window: string) {
   const files = (state: string) =>
     `sum without (state) (${series('system_filesystem_usage_bytes', `state=~"${state}", type!~"tmpfs|ramfs|squashfs|iso9660|erofs"`)})`
   const memory = (state: string) => series(memoryMetric, `state="${state}"`)
+  const memoryIn = (states: string) => `sum without (state) (${series(memoryMetric, `state=~"${states}", job=""`)})`
+  const available = 'free|cached|buffered|inactive'
   return {
     series, rate, memory, cpu, allStates,
     // sending is 1 for each host that has a current sample, or one within a past time.
@@ -28,9 +30,10 @@ export function collectorExpressions(hosts: string, window: string) {
     // Earlier Collectors have the label cpu in place of the count.
     cores: `max without () (${series('system_cpu_logical_count')})\nor count without (cpu, state) (${series(cpu, 'state="idle", cpu!=""')})`,
     cpuUsed: `1 - sum without (cpu, state) (i${rate(cpu, 'state="idle"')}) / sum without (cpu, state) (i${allStates})`,
-    // The states of memory overlap, so their sum is not the total.
+    // Without the optional metrics, the total is a sum of the states that do not overlap, as in HostMemoryLow.
     memoryUsed: `max without (state) (${memory('used')}) / ${series('system_memory_limit_bytes')}
-or max without (state) (${series('system_memory_utilization_ratio', 'state="used"')})`,
+or max without (state) (${series('system_memory_utilization_ratio', 'state="used"')})
+or 1 - ${memoryIn(available)} / ${memoryIn(`${available}|used`)}`,
     filesUsed: `${files('used')}\n/ (${files('used|free')} > 0)`,
   }
 }

@@ -159,8 +159,9 @@ export function allHosts(apart: string[], withCollectors = false, withJobs = tru
   const worst = (expr: string) => `max by (${host}) (${expr})`
   const orCollectors = (write: Parameters<typeof ofCollectors>[1]) => (withCollectors ? `\nor ${worst(`${ofCollectors(jobs, write)}\nand on (instance) ${sending}`)}` : '')
   const reporting = `\nand on (${host}) ${load(1)}`
-  const traffic = (direction: string) => worst(`sum without (device) (${net(`${direction}_bytes`)})`) + reporting
-    + orCollectors((c) => `sum without (device, direction) (${c.net('system_network_io_bytes_total', `direction="${direction}"`)})`)
+  // A bond or a bridge repeats the bytes of its ports, so a sum would count them again.
+  const traffic = (direction: string) => worst(net(`${direction}_bytes`)) + reporting
+    + orCollectors((c) => `max without (device, direction) (${c.net('system_network_io_bytes_total', `direction="${direction}"`)})`)
   const states = hostStates(withCollectors)
   const rows = `group by (${host}) (${states})`
   const firing = 'ALERTS{alertstate="firing"}'
