@@ -107,7 +107,7 @@ func (t *tsdbSection) reasons(c *Config) (all []string) {
 		add("its retention of %s is not in force: Varve keeps samples for %s", t.Retention.Time, kept)
 		shorter = true
 	}
-	if shorter && c.Retention.unstated.time {
+	if t.held || shorter && c.Retention.unstated.time {
 		add("this section never shortens the default or a data folder's longer retention: set retention.time to shorten it")
 	}
 	size := "no bound"
