@@ -53,7 +53,7 @@ var foreignAlertmanagerSections = map[string]string{
 }
 
 // load reads File, once the settings are filled.
-func (a *Alertmanager) load(readFile func(path string) ([]byte, error)) error {
+func (a *Alertmanager) load(readFile func(path string) ([]byte, error), readAll func(string, []byte) ([]byte, error)) error {
 	if a.File == "" {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (a *Alertmanager) load(readFile func(path string) ([]byte, error)) error {
 	if err != nil {
 		return fmt.Errorf("read alertmanager.config.file: %w", err)
 	}
-	if text, err = readDocument(a.File, text); err != nil {
+	if text, err = readAll(a.File, text); err != nil {
 		return err
 	}
 	var parsed yaml.Node
@@ -71,8 +71,15 @@ func (a *Alertmanager) load(readFile func(path string) ([]byte, error)) error {
 			return err
 		}
 	}
-	a.Loaded, err = alertmanager.Parse(text, filepath.Dir(a.File))
-	return atLines(a.File, err)
+	if a.Loaded, err = alertmanager.Parse(text, filepath.Dir(a.File)); err != nil {
+		return atLines(a.File, err)
+	}
+	var found []Omission
+	for _, f := range a.Loaded.TemplateFaults() {
+		found = append(found, Omission{Name: "templates", Line: f.Line, Reason: f.Text, FailsCheck: true})
+	}
+	a.omitted = a.omitted.with(a.File, found)
+	return nil
 }
 
 // follow takes over the content of the file. Another file needs a restart.

@@ -49,7 +49,7 @@ func TestLimitsInTheFile(t *testing.T) {
 		"limits: {default: {labels: many}}":    `labels: "many" is not a whole number`,
 		"limits: {default: {labels: [1]}}":     `limit "labels" must have one value`,
 		"limits: {tenants: {a b: {}}}":         "the byte ' ' in it",
-		"limits: {tenants: {a: {}, a: {}}}":    `limits.tenants has "a" twice`,
+		"limits: {tenants: {a: {}, a: {}}}":    `the key "a" is repeated`,
 		"limits: {default: {age: never}}":      `age: "never" is not a duration`,
 	} {
 		if _, err := load(text, nil, "--config.file=varve.yml"); err == nil || !strings.Contains(err.Error(), want) {

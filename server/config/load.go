@@ -20,6 +20,8 @@ type Sources struct {
 	Env []string
 	// ReadFile reads the configuration file.
 	ReadFile func(path string) ([]byte, error)
+
+	asPrometheus bool // for varve prometheus
 }
 
 // Load builds a Config: a flag wins over the environment, the environment over
@@ -43,6 +45,7 @@ func Load(from Sources) (Config, error) {
 		return Config{}, err
 	}
 	var c Config
+	c.Scrape.asPrometheus = from.asPrometheus
 	c.File = env[FileSetting]
 	if path, ok := flags[FileSetting]; ok {
 		c.File = path
@@ -55,7 +58,7 @@ func Load(from Sources) (Config, error) {
 		if err != nil {
 			return Config{}, fmt.Errorf("read the configuration file: %w", err)
 		}
-		if text, err = readDocument(c.File, text); err != nil {
+		if text, err = c.Scrape.readAll(c.File, text); err != nil {
 			return Config{}, err
 		}
 		c.Blank = blank(text)
@@ -81,7 +84,7 @@ func Load(from Sources) (Config, error) {
 	if c.Web.RoutePrefix == "/" { // as Prometheus writes none
 		c.Web.RoutePrefix = ""
 	}
-	if err := c.Alertmanager.load(from.ReadFile); err != nil {
+	if err := c.Alertmanager.load(from.ReadFile, c.Scrape.readAll); err != nil {
 		return Config{}, err
 	}
 	c.Retention.noteUnstated(func(name string) bool {

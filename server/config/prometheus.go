@@ -227,7 +227,7 @@ func (p *Prometheus) Load(from Sources) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
-	omitted := slices.Clone(p.omitted)
+	omitted := slices.Concat(p.omitted, file.ignored)
 	args := []string{"--" + FileSetting + "=" + path}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		_, inEnv := own[name]
@@ -296,6 +296,7 @@ func checkValues(wanted map[string]placed) error {
 
 // loadWanted loads the settings. It raises a retention that is shorter than a partition, which Load refuses.
 func loadWanted(from Sources, wanted map[string]placed, omitted []Omission) (Config, error) {
+	from.asPrometheus = true
 	keep, hasKeep := wanted[retentionSetting]
 	if hasKeep {
 		from.Args = append(from.Args, "--"+retentionSetting+"=0")
@@ -317,7 +318,12 @@ func loadWanted(from Sources, wanted map[string]placed, omitted []Omission) (Con
 			omitted = append(omitted, keep.at)
 		}
 	}
-	all := omissions(slices.Concat(omitted, c.Scrape.omitted.all()))
+	all := omissions(omitted)
+	for _, o := range c.Scrape.omitted.all() {
+		if !slices.Contains(omitted, o) { // Load finds a repeated key of the file again.
+			all = append(all, o)
+		}
+	}
 	c.Scrape.omitted = &all
 	return c, c.Validate()
 }

@@ -31,6 +31,7 @@ type dividedFile struct {
 	text     []byte             // without prometheusKeys
 	settings map[string]placed  // from those
 	own      map[string]located // Varve's own settings
+	ignored  []Omission         // a repeated key or a second document
 	retains  bool               // The file has a section of retention, which replaces both flags.
 }
 
@@ -42,6 +43,7 @@ func readPrometheusFile(path string, read func(string) ([]byte, error)) (f divid
 	if err != nil {
 		return f, err
 	}
+	f.ignored = ignoredPart(path, f.text)
 	if f.own, err = parseYAML(path, document); err != nil || blank(document) {
 		return f, err
 	}

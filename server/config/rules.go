@@ -113,5 +113,6 @@ func (c Config) RuleParser() definition.Parser {
 	return definition.Parser{
 		Expression: native.NewParser(syntax).ParseExpr, Names: c.Scrape.Jobs.NameValidation(),
 		Dialects: definition.Dialects{Rules: c.Rules.Dialect, Queries: c.Query.Dialect}, Lookback: c.Query.LookbackDelta,
+		WarnOfIgnored: c.Scrape.asPrometheus,
 	}
 }
