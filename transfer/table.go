@@ -22,6 +22,8 @@ type (
 	TableDates = csv.Dates
 	// Ambiguity is a cell that has two meanings.
 	Ambiguity = csv.Ambiguity
+	// UndecidedTable is a file that needs one of the formats that it offers.
+	UndecidedTable = csv.Undecided
 	// TableColumn is what a column holds.
 	TableColumn = csv.Column
 )

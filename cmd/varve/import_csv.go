@@ -34,7 +34,8 @@ The command detects the columns from the whole file, and shows them before it im
 anything. --format sets them instead, as a list of column:kind:name. Kinds are metric, label
 and time; the label __name__ names the metric of its row. Times are unix_s, unix_ms,
 unix_us, unix_ns, rfc3339, or custom: with 2 January 2006, 15:04:05 as the file would
-write it, such as custom:02.01.2006 15:04. The kind series is a metric with labels, as
+write it, such as custom:02.01.2006 15:04. custom:15:04-* reads the start of an interval.
+Days and times of day may be two columns. The kind series is a metric with labels, as
 in 2:series:up{job="node"}. --format=influx reads the CSV of InfluxDB 1 or 2.
 
 Numbers may have a unit, a percent sign or a currency. Rows that give one series several
@@ -100,7 +101,7 @@ func (t *tableImporter) bindTable(set *pflag.FlagSet) {
 	set.StringVar(&t.format, "format", "", "meaning of each column (default: detected and shown)")
 	set.StringVar(&t.delimiter, "delimiter", "", "delimiter of cells: a character, or tab")
 	set.StringVar(&t.decimal, "decimal", "", "decimal separator of numbers: . or ,")
-	set.StringVar(&t.dates, "dates", "", "order of dates such as 01/02/2024: dmy or mdy")
+	set.StringVar(&t.dates, "dates", "", "order of dates such as 01/02/2024 or 01.02.24: dmy, mdy or ymd")
 	set.StringVar(&t.zone, "zone", "", "time zone of times without one, such as Europe/Berlin, or local (default: UTC)")
 	set.StringVar(&t.encoding, "encoding", "utf-8", "encoding of the files, such as windows-1252")
 	set.IntVar(&t.table.skip, "skip", 0, "with --format: rows above the data")
@@ -234,7 +235,11 @@ func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) 
 	title, _, _ := strings.Cut(strings.TrimSuffix(filepath.Base(name), filepath.Ext(name)), "-data-")
 	hints.Metric = cmp.Or(t.table.metric, title)
 	hints.AsLabels = t.table.asLabels
+	hints.Now = t.now
 	guess, err := transfer.SurveyTable(table.path, table.options.Page, hints)
+	if undecided, ok := errors.AsType[*transfer.UndecidedTable](err); ok {
+		return t.offerFormats(name, guess, undecided)
+	}
 	if fix := remedy(err); fix != "" {
 		return fmt.Errorf("%w: %s: %w: %s", errUsage, name, err, fix)
 	}
@@ -271,6 +276,15 @@ func (t *tableImporter) survey(table *importedTable, hints transfer.TableHints) 
 	table.options.Table = guess.Options
 	table.rowLabels = guess.Doubts.Unique
 	return t.show(name, guess)
+}
+
+// offerFormats prints the command for each reading of a file, and stops the import.
+func (t *tableImporter) offerFormats(path string, g transfer.TableGuess, undecided *transfer.UndecidedTable) error {
+	for _, reading := range undecided.Readings {
+		g.Columns = reading.Columns
+		fmt.Fprintf(t.stdout, "%s:\n  %s\n", reading.Condition, t.commandFor(path, g))
+	}
+	return fmt.Errorf("%w: %s: %w: nothing was imported, so say --format as shown above", errUsage, path, undecided)
 }
 
 // check reads all files, and stops the import before any sample is sent if rows meet in one series and time.
@@ -321,8 +335,8 @@ func (t *tableImporter) check(ctx context.Context, tables []*importedTable) erro
 func remedy(err error) string {
 	unsure, ok := errors.AsType[*transfer.Ambiguity](err)
 	switch {
-	case ok && unsure.Date:
-		return "say --dates=dmy if the day comes first, else --dates=mdy"
+	case ok && unsure.Orders[0] != "":
+		return fmt.Sprintf("say --dates=%s for %s, or --dates=%s for %s", unsure.Orders[0], unsure.Readings[0], unsure.Orders[1], unsure.Readings[1])
 	case ok:
 		return "say --decimal=. or --decimal=,"
 	case errors.Is(err, transfer.ErrTableEncoding):
@@ -330,9 +344,9 @@ func remedy(err error) string {
 	case errors.Is(err, transfer.ErrTableUnits):
 		return "export the values without units (in Grafana, turn off Formatted data), or say --label for a column of names"
 	case errors.Is(err, transfer.ErrTableZone):
-		return "say --zone, such as --zone=Europe/Berlin, or --zone=Etc/GMT-1 for a clock that is always one hour ahead of UTC"
+		return "say --zone, such as --zone=Europe/Berlin, --zone=UTC, or --zone=Etc/GMT-1 for a clock that is always one hour ahead of UTC"
 	case errors.Is(err, transfer.ErrTableUnknown):
-		return "say --format, see varve import csv --help"
+		return "say --format, or --dates for an unusual order of day, month and year; see varve import csv --help"
 	}
 	return ""
 }
@@ -358,9 +372,10 @@ func (t *tableImporter) hints() (h transfer.TableHints, page transfer.CodePage, 
 	default:
 		return h, page, fmt.Errorf("--decimal is %q: use . or ,", t.decimal)
 	}
-	if h.Dates = transfer.TableDates(t.dates); t.dates != "" && t.dates != "dmy" && t.dates != "mdy" {
-		return h, page, fmt.Errorf("--dates is %q: use dmy or mdy", t.dates)
+	if !slices.Contains([]string{"", "dmy", "mdy", "ymd"}, t.dates) {
+		return h, page, fmt.Errorf("--dates is %q: use dmy, mdy or ymd", t.dates)
 	}
+	h.Dates = transfer.TableDates(t.dates)
 	if t.zone == "" {
 		return h, page, nil
 	}
@@ -403,6 +418,12 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	for _, warning := range g.Doubts.Warnings {
 		fmt.Fprintf(t.stdout, "  warning: %s\n", warning)
 	}
+	_, err := fmt.Fprintf(t.stdout, "The same, said by flags:\n  %s\n\n", t.commandFor(path, g))
+	return err
+}
+
+// commandFor returns the command that reads a file as a guess says.
+func (t *tableImporter) commandFor(path string, g transfer.TableGuess) string {
 	delimiter := string(g.Delimiter)
 	if g.Delimiter == '\t' {
 		delimiter = "tab"
@@ -428,11 +449,11 @@ func (t *tableImporter) show(path string, g transfer.TableGuess) error {
 	if t.exact {
 		command += " --exact"
 	}
-	_, err := fmt.Fprintf(t.stdout, "The same, said by flags:\n  %s\n\n", command)
-	return err
+	return command
 }
 
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+// oneLine makes the text of a file safe for one line of a terminal.
+func oneLine(s string) string { return terminal.Text(strings.Join(strings.Fields(s), " ")) }
 
 // word quotes a word for a shell where that is needed.
 func word(s string) string {

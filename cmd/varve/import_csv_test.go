@@ -80,7 +80,7 @@ func TestImportCSVNamesWhatIsMissing(t *testing.T) {
 		args []string
 		want string
 	}{
-		{nil, "needs files"}, {[]string{path}, "--dates=dmy"}, {[]string{"-"}, "stdin needs --format"}, {[]string{path, "--dates=ymd"}, "use dmy or mdy"},
+		{nil, "needs files"}, {[]string{path}, "--dates=dmy"}, {[]string{"-"}, "stdin needs --format"}, {[]string{path, "--dates=ydm"}, "use dmy, mdy or ymd"},
 		{[]string{path, "--delimiter=::"}, "use one character"}, {[]string{path, "--decimal=x"}, "use . or ,"}, {[]string{path, "--encoding=x"}, "is not a known encoding"},
 		{[]string{path, "--zone=x/y"}, "--zone"}, {[]string{path, "--format=1:metric"}, "--format"}, {[]string{path, path, "--state=x"}, "--state is for one file"},
 	} {
