@@ -23,6 +23,8 @@ func (h *Handler) ImportCSV(ctx *fasthttp.RequestCtx) {
 		}
 		var d csv.Decoder // few send tables: it is not kept
 		d.Begin(o)
-		return lineFormat{decode: d.Line, split: csv.Split, open: never, rows: true, nanos: &d.Nanos, unit: csv.TimeUnit(o.Columns)}, nil
+		return lineFormat{
+			decode: d.Line, split: csv.Split, open: never, end: d.End, rows: true, nanos: &d.Nanos, unit: csv.TimeUnit(o.Columns),
+		}, nil
 	})
 }

@@ -34,3 +34,27 @@ func TestCSVImport(t *testing.T) {
 		}
 	})
 }
+
+func TestACSVBodyThatStoresNothingIsRefused(t *testing.T) {
+	const room, timed = "1:label:room,2:metric:t", "1:time:unix_s,2:metric:t"
+	bothWays(t, Options{Now: clockAt(7000)}, func(t *testing.T, d *fixture) {
+		for _, c := range []struct{ format, body, want string }{
+			{room, `cellar,"12,5"`, `"12,5" is no number`},
+			{room, "cellar,12.5 C", `"12.5 C" is no number`},
+			{room, "cellar,error\n\n", `"error" is no number, and no row follows`},
+			{timed, "time,t1799099732,12.5", "--data-binary"},
+			{timed, "1799099732,12.51799099792,13", "--data-binary"},
+			{"1:time:rfc3339,2:metric:t", "2024-01-31T10:45:00Z,12.52024-01-31T10:46:00Z,13", "--data-binary"},
+		} {
+			resp := d.ask(t, "POST", "/api/v1/import/csv?format="+c.format, []byte(c.body))
+			if got := d.stored(); resp.StatusCode() != 400 || !strings.Contains(string(resp.Body()), c.want) || got != "" {
+				t.Errorf("%s: %v\nstored %s", c.body, resp, got)
+			}
+		}
+		for _, body := range []string{"", "time,t\n1700000000,1", "1700000000,12.50000000001,ignored"} {
+			if resp := d.ask(t, "POST", "/api/v1/import/csv?format="+timed, []byte(body)); resp.StatusCode() != 204 {
+				t.Errorf("%s: %v", body, resp)
+			}
+		}
+	})
+}

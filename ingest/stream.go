@@ -19,6 +19,8 @@ type lineFormat struct {
 	split func([]byte) int
 	// open reports whether lines that come may change what was decoded last.
 	open func() bool
+	// end says what is wrong with the first line, if only the whole body can tell. It may be nil.
+	end func() error
 	// warn says in the response what decode has left out or changed. It may be nil.
 	warn func(*fasthttp.RequestCtx, *worker)
 	// rows means that decode counts lines, empty ones too, which mean nothing otherwise.
@@ -89,6 +91,11 @@ func (h *Handler) stream(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, a *a
 		}
 		if err := h.storePiece(ctx, f, w, &lines, a); err != nil {
 			return err
+		}
+	}
+	if f.end != nil {
+		if err := f.end(); err != nil {
+			a.lines.add(1, err)
 		}
 	}
 	return nil
