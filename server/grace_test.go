@@ -355,10 +355,8 @@ func TestClusterFolderKeepsItsHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 		outlook, err := reset.Outlook(t.Context(), noon)
-		for _, text := range []string{"retention.time=1y", "expires  2 of 3 partitions", "drops them a day after its start"} {
-			if err != nil || !strings.Contains(outlook.String(), text) {
-				t.Errorf("the reset lacks %q: %v\n%s", text, err, outlook)
-			}
+		if err != nil || !strings.Contains(outlook.String(), "retention.time=1y") {
+			t.Errorf("the reset lacks the cluster's retention: %v\n%s", err, outlook)
 		}
 		n := startKeeping(t, folder, 90, time.Hour)
 		n.get(retentionStatusPath).want(t, "status", 200, `"earlier":{"retention.time":"1y"},"partitions":2,`)

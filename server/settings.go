@@ -117,7 +117,7 @@ func (k settingsDoor) change(ctx *fasthttp.RequestCtx) {
 				config.WidthSetting, model.Duration(own.Storage.PartitionWidth), model.Duration(now.PartitionWidth)))
 			return
 		}
-		body, err := json.Marshal(own.Common())
+		body, err := json.Marshal(own.Common().Holding(now.Policy()))
 		if err != nil {
 			front.FailAPI(ctx, front.KindInternal, err.Error())
 			return

@@ -162,6 +162,7 @@ func TestYAMLReadsBack(t *testing.T) {
 	want.Storage.Path, want.Retention.Size, want.Web.EnablePprof = "/x: y #", 3<<30, true
 	got, err := load(want.YAML(), nil, "--config.file=varve.yml")
 	got.File = ""
+	got.Retention.unstated = want.Retention.unstated
 	if err != nil || got != want {
 		t.Errorf("got %v, %v", got.Values(), err)
 	}

@@ -260,6 +260,7 @@ func (p *Prometheus) wanted(file dividedFile) (map[string]placed, error) {
 		"http.listen":          {text: ":9090"},
 		"web.cors-origin":      {text: ".*"},
 		"rules.enable-api":     {text: "false"},
+		"rules.own-alerts":     {text: "false"},
 		usageSetting:           {text: "false"},
 		"self-scrape.interval": {text: "0"}, // A job of the file scrapes the server.
 	}
@@ -317,6 +318,8 @@ func loadWanted(from Sources, wanted map[string]placed, omitted []Omission) (Con
 			keep.at.Reason = fmt.Sprintf("Varve keeps samples for at least one partition, %s (storage.partition-width)", durationValue{&width})
 			omitted = append(omitted, keep.at)
 		}
+		c.Retention.unstated.time = keep.at.Name == "" // Prometheus's 15 days are a default too.
+		c.Retention.unstated.timeDefault = c.Retention.Time
 	}
 	all := omissions(omitted)
 	for _, o := range c.Scrape.omitted.all() {
