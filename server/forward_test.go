@@ -44,8 +44,8 @@ func TestOnlyABacklogLeavesAGapInForwarding(t *testing.T) {
 	n.do("POST", "/write", fmt.Sprintln("backlog value=1", old.UnixNano())).want(t, "a backlog", 204, "")
 	await(t, func() bool { return strings.Contains(n.get("/api/v1/status/forward").body, "lacks samples") })
 
-	warning := n.do("POST", "/api/v1/admin/tsdb/delete_series?match[]=history&strat=1", "").header.Get("Varve-Warning")
-	if !strings.Contains(warning, "repeat the deletion at away") || !strings.Contains(warning, `ignored "strat"`) {
+	warning := n.do("POST", "/api/v1/admin/tsdb/delete_series?match[]=history", "").header.Get("Varve-Warning")
+	if !strings.Contains(warning, "repeat the deletion at away") {
 		t.Errorf("the warning of a deletion: %q", warning)
 	}
 }

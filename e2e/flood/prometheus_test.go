@@ -115,7 +115,7 @@ func startSite(t *testing.T, application *target) *site {
 	t.Cleanup(pager.Close)
 
 	rules := processtest.File(t, `groups: [{name: nodes, interval: 5s, rules: [{alert: Down, expr: 'up{job="node"} == 0', for: 10s}]}]`)
-	s.node = newNode(t, "--config.file="+processtest.File(t, fmt.Sprintf("rule_files: [%q]", rules)),
+	s.node = newNode(t, "--config.file="+processtest.File(t, fmt.Sprintf("rule_files: [%q]", rules)), "--rules.own-alerts=false",
 		"--alertmanager.config.file="+processtest.File(t, fmt.Sprintf(`
 route: {receiver: pager, group_by: [instance], group_wait: 1s}
 receivers: [{name: pager, webhook_configs: [{url: %q}]}]`, pager.URL)))

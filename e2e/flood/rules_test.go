@@ -62,7 +62,7 @@ func TestLargeRules(t *testing.T) {
  receivers: [{name: none}, {name: pager, webhook_configs: [{url: %q}]}]}`, pager.URL)
 			config := fmt.Sprintf("rule_files: [%q]", processtest.File(t, largeRules(alerting)))
 			n := newNode(t, "--config.file="+processtest.File(t, config), "--alertmanager.config.file="+processtest.File(t, routing),
-				"--query.lookback-delta=1h")
+				"--query.lookback-delta=1h", "--rules.own-alerts=false")
 			n.start()
 			n.sendKubernetes(250_000, "-1m")
 			n.enter("rules")

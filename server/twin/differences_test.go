@@ -86,9 +86,6 @@ var differences = []difference{
 	{"`sum_over_time`, `avg_over_time`, `rate` or `increase` with downsampling", "Samples are added in order.",
 		"Windows are added. Results may differ by a relative 1e-12.",
 		"Reading windows makes long ranges fast. `query.max-source-resolution=raw` reads samples."},
-	// compareQuery
-	{"a range query with downsampling has steps inside windows", "Every step is exact.", "The last step is exact. The response warns that the others are approximate.",
-		"The same."},
 	// expiredCount
 	{"a retention policy names a series", "There are no policies.", "Its expired samples are neither returned nor accepted.",
 		"Only with a policy."},

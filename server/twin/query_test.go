@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -68,13 +67,6 @@ func (w *twins) compareQuery(text string, rounded bool, s span) {
 func (w *twins) compareQueryAt(n *node, text string, rounded bool, s span) {
 	got, warnings := w.askVarve(n, text, s)
 	want := w.askPrometheus(text, s)
-	if s.steps > 0 && slices.ContainsFunc(warnings, func(text string) bool { return strings.Contains(text, "is approximate") }) {
-		for _, side := range []pointsBySeries{got, want} { // only the last step has to be exact
-			for series, list := range side {
-				side[series] = slices.DeleteFunc(list, func(p point) bool { return p.ms < s.end.UnixMilli() })
-			}
-		}
-	}
 	name := fmt.Sprintf("answers to %s at %s, and %d steps of %s before,", text, stamp(s.end), s.steps, s.every)
 	for _, difference := range firstDifferences(got, want, func(string) (string, bool) { return name, rounded }) {
 		w.t.Fatalf("at %s %s\n\twarnings: %q", n.name, difference, warnings)
