@@ -122,11 +122,12 @@ func (d *discoverer) refresh(ctx context.Context, to chan<- []*targetgroup.Group
 		}
 		for _, path := range paths {
 			groups, err := Read(path)
-			if Partial(err) {
-				d.log.Warn("target file read in part", "path", path, "err", err)
-			} else if err != nil {
+			if err != nil && !Partial(err) {
 				files[path] = d.failed(path, err)
 				continue
+			}
+			if err != nil && d.isNews(path, err) {
+				d.log.Warn("target file read in part", "path", path, "err", err)
 			}
 			state := fileState{groups: len(groups), err: err}
 			if info, err := os.Stat(path); err == nil {
@@ -152,8 +153,17 @@ func (d *discoverer) refresh(ctx context.Context, to chan<- []*targetgroup.Group
 // failed returns the state of a file that keeps its last groups.
 func (d *discoverer) failed(path string, err error) fileState {
 	d.status.readErrors.Inc()
-	d.log.Error("read target file failed", "path", path, "err", err)
+	if d.isNews(path, err) {
+		d.log.Error("read target file failed", "path", path, "err", err)
+	}
 	state := d.files[path]
 	state.err = err
 	return state
+}
+
+// isNews reports whether the last refresh had another error for a file. Only news is logged: a log file in the watched
+// folder would else cause the next refresh, without end.
+func (d *discoverer) isNews(path string, err error) bool {
+	before := d.files[path].err
+	return before == nil || before.Error() != err.Error()
 }

@@ -147,3 +147,18 @@ func TestATabIsExplained(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAFaultIsLoggedOnce(t *testing.T) {
+	for _, text := range []string{"- targets: [a:1]\n---\n- targets: [b:1]\n", "- targets: ["} {
+		path := filepath.Join(t.TempDir(), "t.yml")
+		save(t, path, text)
+		var log strings.Builder
+		d := discoverer{config: config{patterns: []string{path}}, log: slog.New(slog.NewTextHandler(&log, nil)), status: NewStatus(nil)}
+		for range 3 {
+			d.refresh(t.Context(), make(chan []*targetgroup.Group, 1))
+		}
+		if strings.Count(log.String(), "\n") != 1 {
+			t.Error(log.String())
+		}
+	}
+}
