@@ -55,7 +55,8 @@ func (c *clockSurvey) addCell(cell []byte) {
 // addTime takes a cell that is the time t in a notation. Before is the column's previous time.
 func (c *clockSurvey) addTime(cell []byte, in candidate, t, before time.Time) {
 	hour, minute, second := t.Clock()
-	c.afterMidnight = c.afterMidnight || hour+minute+second > 0
+	// Where summer time skips midnight, a date alone has another hour too.
+	c.afterMidnight = c.afterMidnight || in.hasClock() && hour+minute+second > 0
 	if in.clock && unpadded.Match(cell) {
 		c.unpadded++
 		c.unlikePort = c.unlikePort || len(cell) > len("0:1:2") || hour > 0 && minute+second == 0
