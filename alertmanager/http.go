@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
@@ -56,7 +58,10 @@ func convertRequest(ctx context.Context, from *fasthttp.RequestCtx) (*http.Reque
 		method = http.MethodGet
 	}
 	target := url.URL{Path: strings.TrimPrefix(string(from.Path()), Path), RawQuery: string(from.URI().QueryString())}
-	body := bytes.TrimPrefix(from.PostBody(), []byte("\uFEFF"))
+	body, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), from.PostBody())
+	if err != nil {
+		return nil, err
+	}
 	request, err := http.NewRequestWithContext(ctx, method, target.String(), bytes.NewReader(body))
 	if err == nil {
 		request.Header.Set("Content-Type", "application/json")

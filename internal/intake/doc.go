@@ -1,6 +1,6 @@
-// Package intake reads text as people save, type and send it: with a byte-order
-// mark, in UTF-16, compressed without a word about it, with the line ends of any
-// system. What comes out is UTF-8 whose lines end in a line feed.
+// Package intake reads text as people save and send it: in UTF-8, or in UTF-16 with a byte-order mark,
+// under one layer of compression, with the line ends of any system. What comes out is UTF-8 whose
+// lines end in a line feed.
 //
 // Promise: a clean text passes unchanged and almost for free; only its first bytes
 // are looked at. Memory is bounded whatever the text's length. Nothing is guessed

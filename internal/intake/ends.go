@@ -7,13 +7,12 @@ import (
 	"io"
 )
 
-// lineEnds finds out how the lines of a text end, from its first one. Carriage
-// returns before a line feed stay: they are white space at the end of a line.
+// lineEnds decides at the end of the first line how all lines end. They end in a carriage return alone if the
+// first line does, and no line feed follows within startBytes. In other texts a carriage return stays: it is
+// part of a value, or white space before a line feed.
 type lineEnds struct {
 	known   bool
 	returns bool // a carriage return alone ends a line
-	comment bool // the text begins with a comment, whose quotation marks mean nothing
-	quoted  bool // what was read ends inside of quotation marks
 	err     error
 }
 
@@ -31,16 +30,12 @@ func (e *lineEnds) read(src *bufio.Reader, p []byte) (int, error) {
 		return 0, e.err
 	}
 	n, err := src.Read(p)
-	switch {
-	case e.returns:
+	if e.returns {
 		for i, c := range p[:n] {
 			if c == '\r' {
 				p[i] = '\n'
 			}
 		}
-	case !e.known && !e.comment:
-		marks := bytes.Count(p[:n], []byte(`"`)) - bytes.Count(p[:n], []byte(`\"`))
-		e.quoted = e.quoted != (marks&1 == 1)
 	}
 	return n, err
 }
@@ -58,11 +53,8 @@ func (e *lineEnds) look(src *bufio.Reader) int {
 		e.known = true
 	case back > 0:
 		return back
-	case e.quoted:
-		return 1 // it belongs to a value
 	default:
-		// With line feeds further on, it is a stray one in the first line; a last one
-		// alone was added by a program that misses it at the end of a file.
+		// An editor adds a line feed at the end of a file that has none. That one does not count.
 		last := err == io.EOF && feed == len(next)-1 && len(bytes.Trim(next, "\r\n")) > 0
 		e.known, e.returns = true, feed < 0 || last
 	}

@@ -17,9 +17,11 @@ import (
 // startBytes is how far a text is looked ahead into.
 const startBytes = 4 << 10
 
-// layersMax is how many compressions are undone, one inside of the other: a client
-// may compress what was a compressed file.
-const layersMax = 2
+// signatureBytes is enough to tell the kind of a file.
+const signatureBytes = 10
+
+// markUTF8 is the byte-order mark of UTF-8. Those of UTF-16 begin with a greater byte.
+const markUTF8 = "\xef\xbb\xbf"
 
 // ErrForeign means that the bytes are those of another kind of file.
 var ErrForeign = errors.New("this is no text")
@@ -56,40 +58,50 @@ func (o *Opener) OpenCharged(r io.Reader, account *memory.Account) (*Text, error
 }
 
 func (o *Opener) open(t *Text, r io.Reader, account *memory.Account) error {
-	t.src = o.lookAhead(t, r)
-	for layers := 0; ; layers++ {
-		start, err := t.src.Peek(10)
-		if err != nil && err != io.EOF {
-			return err
-		}
-		from, packed := compressionOf(start)
-		if !packed {
-			return o.decode(t, start)
-		}
-		if layers == layersMax {
-			return fmt.Errorf("%w: it is compressed more than %d times", ErrForeign, layersMax)
-		}
-		in, giveBack, err := o.UnpackCharged(from, t.src, account)
+	start, err := o.readFrom(t, r)
+	if err != nil {
+		return err
+	}
+	if from, packed := compressionOf(start); packed {
+		unpacked, giveBack, err := o.UnpackCharged(from, t.src, account)
 		if err != nil {
 			return err
 		}
 		t.giveBack = append(t.giveBack, giveBack)
-		t.src, t.grows = o.lookAhead(t, in), true
+		t.grows = true
+		start, err = o.readFrom(t, unpacked)
+		if err != nil {
+			return err
+		}
 	}
+	if err := checkText(start); err != nil {
+		return err
+	}
+	// The decoder copies a text twice, in small pieces. Ordinary requests cannot have a mark, and are spared that.
+	if len(start) > 0 && start[0] >= markUTF8[0] {
+		t.grows = t.grows || start[0] != markUTF8[0]
+		_, err = o.readFrom(t, transform.NewReader(t.src, unicode.BOMOverride(transform.Nop)))
+	}
+	return err
 }
 
-// lookAhead returns a reader that can look at what follows, until t is closed.
-func (o *Opener) lookAhead(t *Text, r io.Reader) *bufio.Reader {
+// readFrom makes r the source of t, and returns its first bytes.
+func (o *Opener) readFrom(t *Text, r io.Reader) (start []byte, err error) {
 	b, ok := o.starts.Get().(*bufio.Reader)
 	if !ok {
 		b = bufio.NewReaderSize(nil, startBytes)
 	}
 	b.Reset(r)
+	t.src = b
 	t.giveBack = append(t.giveBack, func() {
 		b.Reset(nil)
 		o.starts.Put(b)
 	})
-	return b
+	start, err = b.Peek(signatureBytes)
+	if err == io.EOF {
+		return start, nil
+	}
+	return start, err
 }
 
 // compressionOf recognizes a compression by its first bytes: none of them begins a
@@ -108,47 +120,16 @@ func compressionOf(start []byte) (Compression, bool) {
 	return 0, false
 }
 
-// The byte-order marks.
-const (
-	markUTF8    = "\xef\xbb\xbf"
-	markUTF16LE = "\xff\xfe"
-	markUTF16BE = "\xfe\xff"
-)
-
-// decode makes t UTF-8 without a mark.
-func (o *Opener) decode(t *Text, start []byte) error {
+// checkText names a file of another kind. A parser would report its bytes as thousands of bad lines.
+func checkText(start []byte) error {
+	if _, packed := compressionOf(start); packed {
+		return fmt.Errorf("%w: it is compressed twice: unpack it once", ErrForeign)
+	}
 	for _, f := range foreign {
 		if bytes.HasPrefix(start, []byte(f.start)) {
 			return fmt.Errorf("%w: it is %s", ErrForeign, f.what)
 		}
 	}
-	order, wide := unicode.LittleEndian, len(start) >= 2
-	switch {
-	case !wide:
-	case string(start[:2]) == markUTF16LE, start[0] != 0 && start[1] == 0: // no text has a zero byte
-	case string(start[:2]) == markUTF16BE, start[0] == 0 && start[1] != 0:
-		order = unicode.BigEndian
-	default:
-		wide = false
-	}
-	if wide {
-		decoder := unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder()
-		t.src, t.grows = o.lookAhead(t, transform.NewReader(t.src, decoder)), true
-	}
-	for { // some programs add another one
-		mark, err := t.src.Peek(len(markUTF8))
-		if err != nil && err != io.EOF {
-			return err
-		}
-		if string(mark) != markUTF8 {
-			break
-		}
-		if _, err := t.src.Discard(len(markUTF8)); err != nil {
-			return err
-		}
-	}
-	first, err := t.src.Peek(1)
-	t.ends.comment = err == nil && first[0] == '#'
 	return nil
 }
 

@@ -74,14 +74,10 @@ func TestATextIsReadHoweverItWasSaved(t *testing.T) {
 		"clean":                   {clean, clean},
 		"one byte":                {"x", "x"},
 		"mark":                    {"\xef\xbb\xbf" + clean, clean},
-		"two marks":               {"\xef\xbb\xbf\xef\xbb\xbf" + clean, clean},
 		"mark alone":              {"\xef\xbb\xbf", ""},
 		"UTF-16":                  {wide(t, unicode.LittleEndian, unicode.UseBOM, clean), clean},
 		"UTF-16 big end":          {wide(t, unicode.BigEndian, unicode.UseBOM, clean), clean},
-		"UTF-16 without mark":     {wide(t, unicode.LittleEndian, unicode.IgnoreBOM, clean), clean},
-		"UTF-16 big end, no mark": {wide(t, unicode.BigEndian, unicode.IgnoreBOM, clean), clean},
 		"gzip":                    {gzipped(t, clean), clean},
-		"gzip of gzip":            {gzipped(t, gzipped(t, clean)), clean},
 		"gzip of UTF-16":          {gzipped(t, wide(t, unicode.LittleEndian, unicode.UseBOM, clean)), clean},
 		"two gzips":               {gzipped(t, clean) + gzipped(t, clean), clean + clean},
 		"zstd":                    {zstandard(t, clean), clean},
@@ -95,7 +91,10 @@ func TestATextIsReadHoweverItWasSaved(t *testing.T) {
 		"CR LF":                   {"a 1\r\nb 2\r\n", "a 1\r\nb 2\r\n"},
 		"CR CR LF":                {"a 1\r\r\nb 2\r\r\n", "a 1\r\r\nb 2\r\r\n"},
 		"CR in a help text":       {"# HELP a b.\r\\nc\n# TYPE a gauge\na 1\n", "# HELP a b.\r\\nc\n# TYPE a gauge\na 1\n"},
-		"CR in a value":           {"m text=\"1%\r2%\",n=1", "m text=\"1%\r2%\",n=1"},
+		"CR in a value":           {"m text=\"1%\r2%\",n=1\nm n=2\n", "m text=\"1%\r2%\",n=1\nm n=2\n"},
+		"CR in UTF-16":            {wide(t, unicode.LittleEndian, unicode.UseBOM, returns(clean)), clean},
+		"code page":               {"\xf6l 1\n", "\xf6l 1\n"},
+		"mark and a bad byte":     {"\xef\xbb\xbfgr\xfcn", "gr\xfcn"},
 		"CR after an inch":        {returns("# HELP a 3.5\" disks\na 1\n"), "# HELP a 3.5\" disks\na 1\n"},
 	} {
 		for how, pieces := range readers {
@@ -118,12 +117,12 @@ func TestATextIsReadHoweverItWasSaved(t *testing.T) {
 func TestWhatIsNoTextIsNamed(t *testing.T) {
 	whole := gzipped(t, strings.Repeat("room 21\n", 1000))
 	for sent, want := range map[string]string{
-		"PK\x03\x04\x14\x00\x06\x00":             "workbook",
-		"\xfd7zXZ\x00\x00\x04":                   "xz",
-		"BZh91AY&SY\x00":                         "bzip2",
-		whole[:len(whole)-5]:                     "unpack gzip: unexpected EOF",
-		whole[:5]:                                "unpack gzip: unexpected EOF",
-		gzipped(t, gzipped(t, gzipped(t, "a1"))): "compressed more than 2 times",
+		"PK\x03\x04\x14\x00\x06\x00": "workbook",
+		"\xfd7zXZ\x00\x00\x04":       "xz",
+		"BZh91AY&SY\x00":             "bzip2",
+		whole[:len(whole)-5]:         "unpack gzip: unexpected EOF",
+		whole[:5]:                    "unpack gzip: unexpected EOF",
+		gzipped(t, gzipped(t, "a1")): "compressed twice",
 	} {
 		_, err := Whole([]byte(sent))
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -121,7 +121,7 @@ func (p *Parser) inline(input []byte) (int, error) {
 	} else if end < 0 {
 		return 0, nil
 	}
-	line := bytes.TrimPrefix(input[:end], []byte("\xef\xbb\xbf"))
+	line := input[:end]
 	for line = bytes.TrimLeft(line, blanks); len(line) > 0; line = bytes.TrimLeft(line, blanks) {
 		n := bytes.IndexAny(line, blanks+`"'`)
 		if n < 0 {

@@ -25,7 +25,7 @@ func parse(input []byte, piece int) (listed string) {
 var requests = map[string]string{
 	"*2\r\n$3\r\nGET\r\n$0\r\n\r\n*1\r\n$2\r\n\r\n\r\n": `["GET" ""]["\r\n"]`,
 	"*0\r\n*-1\r\n\r\n*1\r\n$1\r\na":                    `[][][]`,
-	"\ufeffSET\tk  \"a\\x41\\n\" 'b\\'' \r\nPING\n":     `["SET" "k" "aA\n" "b'"]["PING"]`,
+	"SET\tk  \"a\\x41\\n\" 'b\\'' \r\nPING\n":           `["SET" "k" "aA\n" "b'"]["PING"]`,
 	"GET \"k\"x\n":              "Protocol error: unbalanced quotes in request",
 	"*1\r\n:1\r\n":              "Protocol error: expected '$', got ':'",
 	"*1\r\n$-1\r\n":             "Protocol error: invalid bulk length",
