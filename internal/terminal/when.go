@@ -49,10 +49,7 @@ func parsePeriod(given string, now time.Time) (period, error) {
 	if at, is, err := parseRelative(text, now); is || err != nil {
 		return period{start: at}, err
 	}
-	if p, is, err := parseDigits(text, now.Location()); is || err != nil {
-		return p, err
-	}
-	if n, err := strconv.ParseFloat(text, 64); err == nil {
+	if n, err := strconv.ParseFloat(text, 64); err == nil && !dateDigits.MatchString(text) {
 		if at, _, ok := unixtime.Guess(n); ok {
 			return period{start: at.In(now.Location())}, nil
 		}
