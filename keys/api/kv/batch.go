@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"bytes"
 	"encoding/base64"
 	"errors"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/internal/strict"
-	"github.com/varve-db/varve/keys/policy"
 	"github.com/varve-db/varve/keys/record"
 )
 
@@ -44,8 +42,6 @@ type operation struct {
 	ContentType string       `json:"content_type"`
 	IfMatch     *string      `json:"if_match"`
 	IfNoneMatch *string      `json:"if_none_match"`
-
-	decoded []byte // the value, which decodeUsual sets in place of Value or Value64
 }
 
 type batchAnswer struct {
@@ -118,21 +114,6 @@ func (h *Handler) checkOperations(n int) error {
 }
 
 func (h *Handler) decodeBatch(body []byte, t target) (*record.Batch, error) {
-	operations, ok := decodeUsual(body, h.options.BatchOperationsMax)
-	if !ok {
-		return h.decodeAnyBatch(body, t)
-	}
-	// Other engines may keep a value, and with it the whole body. The server reuses a body that it did not stream.
-	mayShareBody := t.policy.Engine == policy.Disk && t.request.Request.IsBodyStream()
-	if !mayShareBody {
-		for i := range operations {
-			operations[i].decoded = bytes.Clone(operations[i].decoded)
-		}
-	}
-	return h.batchOf(operations, t)
-}
-
-func (h *Handler) decodeAnyBatch(body []byte, t target) (*record.Batch, error) {
 	if err := h.checkItems(body); err != nil {
 		return nil, err
 	}
@@ -190,7 +171,7 @@ func (h *Handler) operation(o operation, t target) (checked record.Operation, er
 	switch o.Op {
 	case opPut:
 		s.Action = record.Put
-		if s.Value, err = o.value(); err != nil {
+		if s.Value, err = bytesOf("value", (*string)(o.Value), o.Value64); err != nil {
 			return s, err
 		}
 		if len(s.Value) > h.valueBytesMax(t) {
@@ -227,17 +208,10 @@ func checkContentType(text string) error {
 }
 
 func (o operation) checkNoValue() error {
-	if o.Value != nil || o.Value64 != nil || o.decoded != nil || o.TTL != nil {
+	if o.Value != nil || o.Value64 != nil || o.TTL != nil {
 		return api.BadRequest("only put has a value and a ttl")
 	}
 	return nil
-}
-
-func (o operation) value() ([]byte, error) {
-	if o.decoded != nil {
-		return o.decoded, nil
-	}
-	return bytesOf("value", (*string)(o.Value), o.Value64)
 }
 
 // bytesOf returns what a field says as text or as base64.

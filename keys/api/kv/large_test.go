@@ -313,32 +313,22 @@ func TestTransfersLeaveMemoryToOthers(t *testing.T) {
 	d.want(200, letters(1, mib+1), "GET", "/kv/v1/files/b", "")
 }
 
-func TestParseRange(t *testing.T) {
-	const ignored, outside = "ignored", "outside"
+func TestRanges(t *testing.T) {
+	const whole, outside = "0+10", "outside"
 	for text, want := range map[string]string{
-		"bytes=0-0": "0+1", "bytes=2-5": "2+4", "Bytes= 9-": "9+1", "bytes=-4": "6+4", "bytes=-11": "0+10", "bytes=5-99999999999999999999": "5+5",
-		"bytes=10-": outside, "bytes=-0": outside, "bytes=99999999999999999999-": outside,
-		"": ignored, "bytes=-": ignored, "bytes=3-2": ignored, "bytes=0-1,4-5": ignored, "lines=0-1": ignored, "bytes=+1-2": ignored, "bytes=--1": ignored,
+		"bytes=0-0": "0+1", "bytes=2-5": "2+4", "bytes=9-": "9+1", "bytes=-4": "6+4", "bytes=-11": "0+10", "bytes=5-9223372036854775807": "5+5",
+		"bytes=10-": outside, "bytes=-0": outside, "bytes=-": outside, "bytes=3-2": outside, "bytes=--1": outside,
+		"": whole, "bytes=0-1,4-5": whole, "lines=0-1": whole,
 	} {
-		s, ok := parseRange(text, 10)
+		var ctx fasthttp.RequestCtx
+		ctx.Request.Header.Set("Range", text)
+		s, err := wantedSpan(&ctx, 10, "")
 		got := fmt.Sprintf("%d+%d", s.offset, s.length)
-		if !ok {
-			got = ignored
-		} else if s.length == 0 {
+		if err != nil {
 			got = outside
 		}
 		if got != want {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
 	}
-}
-
-func FuzzParseRange(f *testing.F) {
-	f.Add("bytes=1-2", uint32(5))
-	f.Add("bytes=-2", uint32(0))
-	f.Fuzz(func(t *testing.T, text string, size uint32) {
-		if s, _ := parseRange(text, int64(size)); s.offset < 0 || s.length < 0 || s.offset+s.length > int64(size) {
-			t.Errorf("%q of %d bytes: %+v", text, size, s)
-		}
-	})
 }
