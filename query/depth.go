@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/prometheus/promql/parser"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/internal/regexlimit"
 )
 
@@ -33,7 +34,7 @@ func checkPatterns(texts ...string) error {
 func (e *Engine) checkSize(size int) error {
 	if e.options.TextMax > 0 && size > e.options.TextMax {
 		return invalidf("the query has %s bytes, more than the %s that are accepted",
-			grouped(int64(size)), grouped(int64(e.options.TextMax)))
+			readable.Count(size), readable.Count(e.options.TextMax))
 	}
 	return nil
 }
@@ -63,7 +64,7 @@ func (e *Engine) checkDepth(expr parser.Expr) error {
 }
 
 func (e *Engine) tooDeep() error {
-	return invalidf("the query is nested more than %s levels deep", grouped(int64(e.options.DepthMax)))
+	return invalidf("the query is nested more than %s levels deep", readable.Count(e.options.DepthMax))
 }
 
 // bracket is what is known of the text inside one pair of brackets.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/metricsql"
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/ledger"
 	"github.com/varve-db/varve/query/plan"
@@ -431,7 +432,7 @@ func (e *Engine) ParseSelectors(texts []string) ([][]*labels.Matcher, error) {
 			continue
 		}
 		if len(distinct) == selectorsMax {
-			return nil, invalidf("there are more than %s selectors", grouped(selectorsMax))
+			return nil, invalidf("there are more than %s selectors", readable.Count(selectorsMax))
 		}
 		seen[text], distinct = struct{}{}, append(distinct, text)
 	}

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	"github.com/prometheus/prometheus/promql"
+
+	"github.com/varve-db/varve/internal/readable"
 )
 
 // ErrQueueFull means that as many queries as may wait are waiting already.
@@ -36,7 +37,7 @@ type LimitError struct {
 
 // Error names the limit, its amount and the selector.
 func (e *LimitError) Error() string {
-	text := "the query needs more than " + grouped(e.Max) + " " + e.Limit
+	text := "the query needs more than " + readable.Count(e.Max) + " " + e.Limit
 	if e.Setting != "" {
 		text += " (" + e.Setting + ")"
 	}
@@ -51,15 +52,6 @@ func (e *LimitError) Error() string {
 
 // Unwrap returns Err.
 func (e *LimitError) Unwrap() error { return e.Err }
-
-// grouped prints n with commas between thousands.
-func grouped(n int64) string {
-	digits := strconv.FormatInt(n, 10)
-	for at := len(digits) - 3; at > 0 && digits[at-1] != '-'; at -= 3 {
-		digits = digits[:at] + "," + digits[at:]
-	}
-	return digits
-}
 
 // atPhase gives the end of ctx the error that the engine gives it, so that callers
 // tell a timeout from a cancellation however it was reported. Other errors pass.

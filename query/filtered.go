@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/prometheus/storage"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query/exec"
 	"github.com/varve-db/varve/query/merge"
 	"github.com/varve-db/varve/query/plan"
@@ -45,7 +46,7 @@ func Narrow(filter *restrict.Filter, selectors [][]*labels.Matcher) ([][]*labels
 		return filter.Narrow(nil), nil
 	}
 	if n := len(filter.Alternatives()); n*len(selectors) > selectorsMax {
-		return nil, invalidf("%d selectors times %d alternatives of the filter are more than %s", len(selectors), n, grouped(selectorsMax))
+		return nil, invalidf("%d selectors times %d alternatives of the filter are more than %s", len(selectors), n, readable.Count(selectorsMax))
 	}
 	return filter.Narrow(selectors...), nil
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/prometheus/prometheus/promql/parser"
+
+	"github.com/varve-db/varve/internal/readable"
 )
 
 // Bounds of what label functions may make of a value, where Prometheus's engine
@@ -16,7 +18,7 @@ const (
 // checkGrowth refuses a text that doubles the values of a label again and again.
 func checkGrowth(expr parser.Expr) error {
 	if made := valueBytes(expr); made > madeValueMax {
-		return invalidf("label_replace() and label_join() may make values of more than %s bytes", grouped(madeValueMax))
+		return invalidf("label_replace() and label_join() may make values of more than %s bytes", readable.Count(madeValueMax))
 	}
 	return nil
 }

@@ -349,14 +349,6 @@ func TestSelectorTextIsCut(t *testing.T) {
 	}
 }
 
-func TestGrouped(t *testing.T) {
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1234: "-1,234", -123: "-123"} {
-		if got := grouped(n); got != want {
-			t.Errorf("%d is %s", n, got)
-		}
-	}
-}
-
 func eventually(t *testing.T, ok func() bool) {
 	t.Helper()
 	for range 12_000 {

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/util/annotations"
 
+	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/plan"
 )
@@ -96,17 +97,9 @@ func (a *API) checkPoints(start, end time.Time, step time.Duration) error {
 	limit := a.deps.Engine.PointsMax()
 	span := uint64(milliseconds(end)) - uint64(milliseconds(start))
 	if end.Sub(start)/step > time.Duration(limit) || span/uint64(max(step.Milliseconds(), 1)) > uint64(limit) {
-		return badData(fmt.Errorf("exceeded maximum resolution of %s points per timeseries. Try decreasing the query resolution (?step=XX)", thousands(limit)))
+		return badData(fmt.Errorf("exceeded maximum resolution of %s points per timeseries. Try decreasing the query resolution (?step=XX)", readable.Count(limit)))
 	}
 	return nil
-}
-
-func thousands(n int) string {
-	text := strconv.Itoa(n)
-	for at := len(text) - 3; at > 0; at -= 3 {
-		text = text[:at] + "," + text[at:]
-	}
-	return text
 }
 
 // evaluable refuses times that nanoseconds since 1970 do not reach, which is how
