@@ -4,7 +4,6 @@ package machine
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"io/fs"
 	"math"
 	"path"
@@ -68,7 +67,7 @@ const fallbackMemory = 1 << 30
 func FindResources(root fs.FS) Resources { return findResources(root, platform.SystemLimits()) }
 
 func findResources(root fs.FS, system platform.Limits) Resources {
-	r := Resources{Cores: runtime.GOMAXPROCS(0), Memory: system.MemoryBytes, Source: "machine"}
+	r := Resources{Cores: runtime.GOMAXPROCS(0), Memory: system.MemoryBytes, Source: "machine", Files: system.OpenFiles}
 	r.CoresFound = r.Cores
 	if m, ok := machineMemory(root); ok {
 		r.Memory, r.Source = m, "machine"
@@ -79,26 +78,7 @@ func findResources(root fs.FS, system platform.Limits) Resources {
 	if r.Memory == 0 {
 		r.Memory, r.Source = fallbackMemory, sourceAssumed
 	}
-	r.Files = cmp.Or(openFiles(root), system.OpenFiles)
 	return r
-}
-
-// openFiles returns the limit of files that are open at a time.
-func openFiles(root fs.FS) int {
-	const name = "Max open files"
-	text, err := fs.ReadFile(root, "proc/self/limits")
-	if err != nil {
-		return 0
-	}
-	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
-		if rest, ok := strings.CutPrefix(lines.Text(), name); ok {
-			if fields := strings.Fields(rest); len(fields) > 0 {
-				n, _ := strconv.Atoi(fields[0]) // 0 for unlimited
-				return n
-			}
-		}
-	}
-	return 0
 }
 
 // StoreFiles is the store's share of the files that may be open.

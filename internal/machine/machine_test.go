@@ -61,19 +61,10 @@ func TestResourcesWithoutProc(t *testing.T) {
 }
 
 func TestFilesBoundConnections(t *testing.T) {
-	for _, c := range []struct {
-		limits             string
-		files, connections int
-	}{
-		{"Limit                     Soft Limit           Hard Limit           Units\nMax open files            1024                 4096                 files\n", 1024, 512},
-		{"Max open files            20000                20000                files\n", 20000, 4096},
-		{"Max open files            unlimited            unlimited            files\n", 0, 4096},
-		{"Max processes             100                  100                  processes\n", 0, 4096},
-		{"Max open files            1                    1                    files\n", 1, 1},
-	} {
-		r := findResources(fstest.MapFS{"proc/self/limits": &fstest.MapFile{Data: []byte(c.limits)}}, platform.Limits{})
-		if r.Files != c.files || r.Connections(4096) != c.connections {
-			t.Errorf("%q: %d files, %d connections; want %d and %d", c.limits, r.Files, r.Connections(4096), c.files, c.connections)
+	for files, want := range map[int]int{1024: 512, 20000: 4096, 0: 4096, 1: 1} {
+		r := findResources(fstest.MapFS{}, platform.Limits{OpenFiles: files})
+		if got := r.Connections(4096); got != want {
+			t.Errorf("%d files: %d connections, want %d", files, got, want)
 		}
 	}
 }

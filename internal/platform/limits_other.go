@@ -2,5 +2,5 @@
 
 package platform
 
-// SystemLimits knows nothing here: callers read /proc, which also names the control group.
-func SystemLimits() Limits { return Limits{} }
+// SystemLimits leaves the memory to its callers. They read /proc, where a container may show less than the machine has.
+func SystemLimits() Limits { return Limits{OpenFiles: openFilesLimit()} }
