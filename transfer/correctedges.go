@@ -23,7 +23,7 @@ const (
 	leadShare = 24
 )
 
-// edges are the server's retain.Edges. A server of release 0.5.0 tells none.
+// edges are the server's retain.Edges. Restricted credentials learn none.
 type edges struct {
 	Now, Writable int64
 	ByWidth       map[int64][]struct {

@@ -32,7 +32,7 @@ const (
 	spaceWait = 3 * time.Minute
 )
 
-// diskSpace is the server's api.DiskSpace. A server of release 0.6.0 tells none.
+// diskSpace is the server's api.DiskSpace.
 type diskSpace struct{ SpareBytes, PartitionBytes, SnapshotBytes int64 }
 
 // plenty stands for a disk whose free space is not known.

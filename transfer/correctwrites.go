@@ -24,7 +24,7 @@ import (
 // askedBytesMax bounds the labels of one request. The form's escapes may triple them.
 const askedBytesMax = 128 << 10
 
-// checkWritable takes step 1. A server of release 0.5.0 tells nothing.
+// checkWritable takes step 1. Restricted credentials learn nothing.
 func (c *corrector) checkWritable(ctx context.Context, left []labels.Labels) error {
 	needed := map[string]int{}
 	for len(left) > 0 {

@@ -27,17 +27,17 @@ const deletionSelectorsMax = 1000
 // errPending means that a shard or region deletes later. A shard then also deletes what it has received meanwhile.
 var errPending = errors.New("a shard or region has yet to delete the old samples: wait until /api/v1/admin/deletions says done")
 
-// closedError is what an older server returns for a new route, and any server to a caller that is held to some labels.
+// closedError means that the caller may not ask a question, as when it is held to some labels.
 type closedError struct{ error }
 
-// adminError is a refusal of the admin API.
-type adminError struct {
+// refusalError is a response with another status than success.
+type refusalError struct {
 	error
 	status int
 }
 
 func hasStatus(err error, status int) bool {
-	refusal, ok := errors.AsType[adminError](err)
+	refusal, ok := errors.AsType[refusalError](err)
 	return ok && refusal.status == status
 }
 
@@ -92,7 +92,7 @@ type deletionPreview struct {
 	archived archivedDays
 }
 
-// previewAnswer is the response of deletions/preview. A server of release 0.6.0 tells no Archive.
+// previewAnswer is the response of deletions/preview.
 type previewAnswer struct {
 	Warnings []string
 	Data     struct {
@@ -108,10 +108,7 @@ type previewAnswer struct {
 // previewLocal spares the server the downloads for a count of archived samples.
 func (t *Target) previewLocal(ctx context.Context, form url.Values) (answer previewAnswer, err error) {
 	form.Set("count", "local")
-	if _, err = t.administer(ctx, "deletions/preview", form, &answer); hasStatus(err, http.StatusBadRequest) {
-		form.Del("count") // Release 0.6.0 refuses the parameter, and counts only local samples.
-		_, err = t.administer(ctx, "deletions/preview", form, &answer)
-	}
+	_, err = t.administer(ctx, "deletions/preview", form, &answer)
 	return answer, err
 }
 
@@ -189,7 +186,7 @@ func (t *Target) administer(ctx context.Context, path string, form url.Values, a
 	}
 	defer reply.Body.Close()
 	if reply.StatusCode/100 != 2 {
-		return nil, adminError{statusError(reply), reply.StatusCode}
+		return nil, refusalError{statusError(reply), reply.StatusCode}
 	}
 	if reply.StatusCode == http.StatusAccepted {
 		return reply.Header, errPending

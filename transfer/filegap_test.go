@@ -28,8 +28,7 @@ type gapListener struct {
 	heard   []url.Values
 	accepts int
 	seen    []gap.Seen
-	older   bool // It refuses a body, as release 0.4.0 does.
-	away    int  // It fails so many announcements after the first one.
+	away    int // It fails so many announcements after the first one.
 }
 
 func (l *gapListener) RoundTrip(q *http.Request) (*http.Response, error) {
@@ -40,8 +39,8 @@ func (l *gapListener) RoundTrip(q *http.Request) (*http.Response, error) {
 			return &http.Response{StatusCode: http.StatusServiceUnavailable, Body: http.NoBody}, nil
 		}
 		var seen gap.Seen
-		if json.NewDecoder(q.Body).Decode(&seen) == nil && l.older {
-			return &http.Response{StatusCode: http.StatusBadRequest, Body: http.NoBody}, nil
+		if err := json.NewDecoder(q.Body).Decode(&seen); err != nil {
+			return nil, err
 		}
 		l.heard = append(l.heard, q.URL.Query())
 		l.seen = append(l.seen, seen)
@@ -101,13 +100,6 @@ func TestAFileAnnouncesItsTimesAndMetrics(t *testing.T) {
 		if got := fmt.Sprintf("%s %s %s %s", first.Get("min"), first.Get("max"), l.seen[0].Names, last.Get("state")); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
-	}
-}
-
-func TestAnOlderServerGetsTheMetricsAsASelector(t *testing.T) {
-	first, last := (&gapListener{accepts: 1, older: true}).run(t, "-", lineOfTimes("a.b", 5, 1)+lineOfTimes("c", 5, 1), "")
-	if got := first.Get("match") + last.Get("state"); got != `{__name__=~"a\\.b|c"}done` {
-		t.Error(got)
 	}
 }
 

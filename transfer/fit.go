@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"time"
 
 	"github.com/varve-db/varve/gap"
@@ -57,7 +58,6 @@ type fit struct {
 	to     *Target
 	counts *counts
 	state  *state
-	older  *olderServer // nil while the server has the route
 
 	first, last sizeOutlook
 	answered    bool
@@ -127,22 +127,14 @@ func (f *fit) look(ctx context.Context, due bool) error {
 func (f *fit) ask(ctx context.Context, due bool) (sizeOutlook, error) {
 	ctx, cancel := context.WithTimeout(ctx, fitQuestionMax)
 	defer cancel()
-	if f.older == nil {
-		o := noOutlook()
-		if err := f.to.ask(ctx, fmt.Sprint("import/fit?due=", due), nil, &o); !errors.As(err, new(closedError)) {
-			return o, err
-		}
-		f.older = &olderServer{to: f.to}
-	}
-	return f.older.outlook(ctx)
+	o := noOutlook()
+	err := f.to.ask(ctx, fmt.Sprint("import/fit?due=", due), nil, &o)
+	return o, err
 }
 
 // await takes step 3. Its error says why the import cannot know what fits.
 func (f *fit) await(ctx context.Context, progress io.Writer) error {
 	isHistory := f.state.hasSentBefore(hourOf(time.Now().Add(-fitWaitsFrom).UnixMilli()))
-	if isHistory && f.older != nil {
-		f.older.expect(ctx, f.kept.total())
-	}
 	if progress != nil {
 		defer fmt.Fprint(progress, "\r\x1b[K")
 	}
@@ -156,9 +148,13 @@ func (f *fit) await(ctx context.Context, progress io.Writer) error {
 		if err == nil {
 			failures = 0
 		}
+		// A proxy may pass only writes. Another try would not help, and a live sender needs no answer.
+		blocked := errors.As(err, new(closedError)) || hasStatus(err, http.StatusNotFound)
 		switch {
-		case f.unlimited():
+		case f.unlimited(), blocked && !isHistory:
 			return nil
+		case blocked:
+			return err
 		case err != nil:
 			if failures++; failures == fitTries {
 				return err

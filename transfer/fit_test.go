@@ -3,6 +3,7 @@ package transfer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,7 +15,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
-	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/series"
 )
 
@@ -41,20 +41,20 @@ func (d *daily) Read(_ context.Context, p Part, to Sink) error {
 
 // sizedServer confirms all samples, and tells the outlook of a script.
 type sizedServer struct {
-	to     *Target
-	state  string
-	older  bool // It has release 0.6.0, and serves a tenant.
-	script func(s *sizedServer, o *sizeOutlook)
-	fails  func() bool // may be nil
-	source daily
+	to      *Target
+	state   string
+	refuses int // the status of each question, or 0
+	script  func(s *sizedServer, o *sizeOutlook)
+	fails   func() bool // may be nil
+	source  daily
 
 	mu     sync.Mutex
 	writes int
 	waited time.Duration
 }
 
-func newSizedServer(t *testing.T, older bool, script func(*sizedServer, *sizeOutlook)) *sizedServer {
-	s := &sizedServer{older: older, script: script, state: filepath.Join(t.TempDir(), "state"), source: daily{made{parts: 5}, func(int, *run) {}}}
+func newSizedServer(t *testing.T, script func(*sizedServer, *sizeOutlook)) *sizedServer {
+	s := &sizedServer{script: script, state: filepath.Join(t.TempDir(), "state"), source: daily{made{parts: 5}, func(int, *run) {}}}
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
 	s.to = &Target{URL: server.URL, HTTP: server.Client(), Sleep: func(_ context.Context, d time.Duration) error {
@@ -82,14 +82,10 @@ func (s *sizedServer) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 		}
 	case route == "import/fit" && s.fails != nil && s.fails():
 		http.Error(w, "no leader", http.StatusServiceUnavailable)
-	case route == "import/fit" && !s.older:
+	case route == "import/fit" && s.refuses != 0:
+		http.Error(w, "the real cause", s.refuses)
+	case route == "import/fit":
 		_ = json.NewEncoder(w).Encode(map[string]any{"data": o})
-	case route == "status/runtimeinfo":
-		fmt.Fprint(w, `{"data":{"storageRetention":"90d or 3MiB"}}`)
-	case route == "query_why" && o.DroppedBefore == gap.Earliest:
-		fmt.Fprint(w, `{"data":{"findings":[]}}`)
-	case route == "query_why":
-		fmt.Fprintf(w, `{"data":{"findings":[{"text":"The limit retention.size=3MiB has dropped all samples before %s."}]}}`, gap.TimeText(o.DroppedBefore))
 	default:
 		http.NotFound(w, q)
 	}
@@ -126,35 +122,57 @@ func afterCompaction(change func(*sizeOutlook)) func(*sizedServer, *sizeOutlook)
 }
 
 func TestAnImportThatFitsOnceCompactedSaysNothing(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		newSizedServer(t, older, afterCompaction(func(*sizeOutlook) {})).wantImport(t, 10, 0, "lost        nothing")
+	newSizedServer(t, afterCompaction(func(*sizeOutlook) {})).wantImport(t, 10, 0, "lost        nothing")
+}
+
+func TestAnImportShowsWhyItsQuestionWasRefused(t *testing.T) {
+	for _, status := range []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound} {
+		s := newSizedServer(t, func(*sizedServer, *sizeOutlook) {})
+		s.refuses = status
+		s.wantImport(t, 10, 1, "not known whether the import fits", "the real cause")
+	}
+}
+
+func TestOnlyARestrictionClosesAQuestion(t *testing.T) {
+	for _, c := range []struct {
+		status int
+		text   string
+		closed bool
+	}{
+		{403, "restricted", true}, {400, `{"error":"unknown parameter \"extra_label\"; this request accepts none"}`, true},
+		{400, "a bad series", false}, {404, "no such path", false},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, c.text, c.status) }))
+		t.Cleanup(server.Close)
+		err := (&Target{URL: server.URL, HTTP: server.Client()}).ask(t.Context(), "gaps", nil, nil)
+		if errors.As(err, new(closedError)) != c.closed || !strings.Contains(fmt.Sprint(err), c.text) {
+			t.Errorf("%d %s: %T %[3]v", c.status, c.text, err)
+		}
 	}
 }
 
 func TestOnlyFailuresInARowEndTheWait(t *testing.T) {
-	s := newSizedServer(t, false, afterCompaction(func(*sizeOutlook) {}))
+	s := newSizedServer(t, afterCompaction(func(*sizeOutlook) {}))
 	s.fails = func() bool { return s.waited/fitEvery%fitTries > 0 }
 	s.wantImport(t, 10, 0, "lost        nothing")
-	s = newSizedServer(t, false, afterCompaction(func(*sizeOutlook) {}))
+	s = newSizedServer(t, afterCompaction(func(*sizeOutlook) {}))
 	s.fails = func() bool { return s.waited > 0 }
 	s.wantImport(t, 10, 1, "not known whether the import fits")
 }
 
 func TestAnImportDoesNotClaimDroppedDays(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		s := newSizedServer(t, older, nil)
-		s.script = afterCompaction(func(o *sizeOutlook) {
-			if s.writes == 5 { // The next write reopens the days.
-				o.DroppedBefore = nthDay(2)
-			}
-		})
-		s.wantImport(t, 6, 0, "4 (dropped_for_size)", "retention.size=3MiB", "before 2025-06-07T")
-		s.wantImport(t, 10, 0, "lost        nothing")
-	}
+	s := newSizedServer(t, nil)
+	s.script = afterCompaction(func(o *sizeOutlook) {
+		if s.writes == 5 { // The next write reopens the days.
+			o.DroppedBefore = nthDay(2)
+		}
+	})
+	s.wantImport(t, 6, 0, "4 (dropped_for_size)", "retention.size=3MiB", "before 2025-06-07T")
+	s.wantImport(t, 10, 0, "lost        nothing")
 }
 
 func TestAResumedImportKnowsThatItsDaysAreDue(t *testing.T) {
-	s := newSizedServer(t, false, afterCompaction(func(o *sizeOutlook) { o.DueBefore, o.Grace = nthDay(3), true }))
+	s := newSizedServer(t, afterCompaction(func(o *sizeOutlook) { o.DueBefore, o.Grace = nthDay(3), true }))
 	s.wantImport(t, 10, 0, "6 (does_not_fit)", "when retention.grace ends")
 	s.wantImport(t, 0, 0, "5 done before", "(does_not_fit)")
 	s.mu.Lock()
@@ -168,7 +186,7 @@ func TestAResumedImportKnowsThatItsDaysAreDue(t *testing.T) {
 }
 
 func TestAReopenedDayDoesNotHideItsDrop(t *testing.T) {
-	s := newSizedServer(t, false, func(s *sizedServer, o *sizeOutlook) {
+	s := newSizedServer(t, func(s *sizedServer, o *sizeOutlook) {
 		if s.writes == 3 {
 			o.DroppedBefore = nthDay(1)
 		}
@@ -187,7 +205,7 @@ func TestAnImportWarnsOfWhatItCannotCount(t *testing.T) {
 		"has not compacted the samples": func(o *sizeOutlook) { o.Compacting, o.DueBefore = 1, nthDay(5) },
 		"shard 2 is unreachable":        func(o *sizeOutlook) { o.Unknown = "shard 2 is unreachable" },
 	} {
-		newSizedServer(t, false, afterCompaction(change)).wantImport(t, 10, 1, want, "lost        nothing")
+		newSizedServer(t, afterCompaction(change)).wantImport(t, 10, 1, want, "lost        nothing")
 	}
 }
 

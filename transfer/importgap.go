@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -104,7 +103,6 @@ type announcer struct {
 	run     string   // the id, from the first announcement on
 	reads   []string // the labels by which rules select series
 	listing listing  // of the gap's last growth
-	older   bool     // The server has release 0.4.0, which reads no gap.Seen.
 
 	mu      sync.Mutex
 	part    int
@@ -275,10 +273,10 @@ func (a *announcer) begin(ctx context.Context) {
 // restrictedError is the server's refusal of credentials with match or labels.
 type restrictedError struct{ error }
 
-// refusalOf returns the error of a refused announcement. Release 0.5.0 names a restriction only in its text.
+// refusalOf returns the error of a refused announcement.
 func refusalOf(reply *http.Response) error {
 	err := statusError(reply)
-	if reply.Header.Get(restrict.ClosedHeader) != "" || strings.Contains(err.Error(), "is restricted by match or labels") {
+	if reply.Header.Get(restrict.ClosedHeader) != "" {
 		return restrictedError{err}
 	}
 	return err
@@ -332,25 +330,15 @@ func (a *announcer) insist(ctx context.Context, news announcement) (heard listin
 	}
 }
 
-// tell sends an announcement in the form that the server reads, and reports whether another try may succeed.
+// tell sends an announcement, and reports whether another try may succeed.
 func (a *announcer) tell(ctx context.Context, news announcement, heard *listing) (again bool, err error) {
 	query := url.Values{"id": {a.id()}, "state": {news.state}, "min": {fmt.Sprint(news.times.min)}, "max": {fmt.Sprint(news.times.max)}}
 	query["reads"] = a.reads
-	var body []byte
-	match := a.match
-	if a.older {
-		match = cmp.Or(match, selectorOfNames(news.seen.Names))
-	} else {
-		body, _ = json.Marshal(news.seen) // No field can fail.
+	if a.match != "" && len(a.match) <= gap.MatchBytesMax {
+		query.Set("match", a.match)
 	}
-	if match != "" && len(match) <= gap.MatchBytesMax {
-		query.Set("match", match)
-	}
+	body, _ := json.Marshal(news.seen) // No field can fail.
 	status, err := a.post(ctx, query, body, heard)
-	if refused := status == http.StatusBadRequest || status == http.StatusRequestEntityTooLarge; refused && !a.older {
-		a.older = true
-		return a.tell(ctx, news, heard)
-	}
 	unanswered := status == 0 && !errors.Is(err, connect.ErrForeign)
 	return unanswered || status/100 == 5, err
 }

@@ -17,12 +17,8 @@ func TestAnImportOfATeamCountsMergedSeriesAndWarnsOnce(t *testing.T) {
 	for forced, merged := range map[string]int{"part=a": 2, "team=a": 0} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 			if q.URL.Path != "/api/v1/write" {
-				text := "a is restricted by match or labels" // release 0.5.0
-				if merged > 0 {
-					text = "other words"
-					w.Header().Set(restrict.ClosedHeader, "true")
-				}
-				http.Error(w, text, http.StatusForbidden)
+				w.Header().Set(restrict.ClosedHeader, "true")
+				http.Error(w, "closed", http.StatusForbidden)
 				return
 			}
 			w.Header().Set(remotewrite.HeaderForcedLabels, forced)

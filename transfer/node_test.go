@@ -69,6 +69,9 @@ func newLabelledNode(t *testing.T, external map[string]string) *node {
 				t.Error(refused)
 			}
 			return
+		case "/api/v1/status/retention/edges", "/api/v1/status/writable": // The node has no retention and no limits.
+			rc.SetBodyString(`{"data":{}}`)
+			return
 		case "/api/v1/write":
 			writes.Handle(rc)
 			return

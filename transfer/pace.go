@@ -40,7 +40,6 @@ type headroom struct {
 	Working, Obstacle string
 }
 
-// askSpace returns a closedError for a server of release 0.6.0.
 func (t *Target) askSpace(ctx context.Context, wanted string) (headroom, error) {
 	ctx, cancel := context.WithTimeout(ctx, fitQuestionMax)
 	defer cancel()
@@ -56,7 +55,7 @@ type pacer struct {
 	show   func(pause string)
 	drain  func() // waits for the requests under way
 
-	untold      bool      // The server does not tell its space.
+	untold      bool      // The credentials may not ask for the space.
 	left, askAt int64     // of the allowed bytes
 	next        time.Time // of the next question; zero before the first
 }

@@ -54,7 +54,8 @@ func TestEachPauseEnds(t *testing.T) {
 		shows, fails           string
 	}{
 		"enough space":          {reply: always(200, headroom{AllowedBytes: 1 << 30})},
-		"release 0.6.0":         {reply: always(404, headroom{})},
+		"a closed route":        {reply: always(403, headroom{})},
+		"a missing route":       {reply: always(404, headroom{})},
 		"a broken proxy":        {reply: always(502, headroom{})},
 		"a small import":        {reply: full, small: true},
 		"current samples":       {reply: full, current: true},

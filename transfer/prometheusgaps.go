@@ -18,7 +18,6 @@ import (
 	"github.com/varve-db/varve/tenant"
 )
 
-// The commands of earlier releases look for these words.
 const arriving = "history is still arriving from Prometheus's data folder"
 
 // anyTime returns the times that the folder can have.

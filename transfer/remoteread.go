@@ -102,9 +102,6 @@ func (r *remoteRead) readSelector(ctx context.Context, selector []*labels.Matche
 		return statusError(reply)
 	}
 	trailer.Receive(reply)
-	if r.stored && reply.Header.Get("X-Varve-Stored") == "" {
-		return errors.New("the server cannot return series as they are stored: a correction needs a release after 0.4.0")
-	}
 	if strings.HasPrefix(reply.Header.Get("Content-Type"), "application/x-streamed-protobuf") {
 		return readFrames(reply.Body, part, pack)
 	}
@@ -184,7 +181,7 @@ func labelsOf(list []prompb.Label) labels.Labels {
 	return builder.Labels()
 }
 
-// readSamples reads an answer that comes whole, as old servers give it.
+// readSamples reads an answer that comes whole, as servers without streaming give it.
 func readSamples(from io.Reader, part Part, pack *packer) error {
 	body, err := io.ReadAll(io.LimitReader(from, answerBytesMax+1))
 	if err != nil {

@@ -2,11 +2,7 @@ package transfer
 
 import (
 	"maps"
-	"regexp"
 	"slices"
-	"strings"
-
-	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/series"
@@ -52,16 +48,3 @@ func (s *seen) includeName(name []byte) {
 }
 
 func (s *seen) names() []string { return slices.Sorted(maps.Keys(s.metrics)) }
-
-// selectorOfNames returns a selector that matches some metrics. It returns nothing if a gap cannot have that selector.
-func selectorOfNames(names []string) string {
-	quoted := make([]string, len(names))
-	for i, name := range names {
-		quoted[i] = regexp.QuoteMeta(name)
-	}
-	text := selectorText([]*labels.Matcher{{Type: labels.MatchRegexp, Name: series.MetricName, Value: strings.Join(quoted, "|")}})
-	if len(names) == 0 || len(text) > gap.MatchBytesMax {
-		return ""
-	}
-	return text
-}

@@ -184,29 +184,16 @@ func (t *Target) once(ctx context.Context, body []byte) (a answered, err error) 
 	return answered{reply.StatusCode, reply.Header, strings.TrimSpace(string(text))}, nil
 }
 
-// A refusal as the server puts it into words.
-var (
-	refusal = regexp.MustCompile(`refused ([^()]*) \(([a-z0-9_]+)\): ([^;]*)`)
-	amount  = regexp.MustCompile(`[0-9]+`)
-)
+// refusal matches a reason and its example in the server's text.
+var refusal = regexp.MustCompile(`refused [^()]* \(([a-z0-9_]+)\): ([^;]*)`)
 
-// refusals returns what the server has refused. The text gives only examples, unless the server has release 0.5.0 or an older one.
+// refusals returns what the server has refused. A header has the counts, and the text has examples.
 func (a answered) refusals() (all []Loss) {
 	examples := map[string]string{}
 	for _, m := range refusal.FindAllStringSubmatch(a.text, -1) {
-		l := Loss{Reason: m[2], Example: m[3]}
-		for _, n := range amount.FindAllString(m[1], -1) {
-			v, _ := strconv.Atoi(n) // digits
-			l.N += v
-		}
-		examples[l.Reason] = l.Example
-		all = append(all, l)
+		examples[m[1]] = m[2]
 	}
-	counts, err := url.ParseQuery(a.header.Get(remotewrite.HeaderRefused))
-	if err != nil || len(counts) == 0 {
-		return all
-	}
-	all = nil
+	counts, _ := url.ParseQuery(a.header.Get(remotewrite.HeaderRefused)) // losses tells of what is left.
 	for _, reason := range slices.Sorted(maps.Keys(counts)) {
 		n, _ := strconv.Atoi(counts.Get(reason)) // losses tells of what is left.
 		all = append(all, Loss{Reason: reason, N: n, Example: cmp.Or(examples[reason], a.text)})

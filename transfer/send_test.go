@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
 )
@@ -105,7 +106,10 @@ func (broken) RoundTrip(*http.Request) (*http.Response, error) { return nil, err
 
 func TestWhatIsRefusedIsReported(t *testing.T) {
 	to, _ := script(t,
-		answer(400, 0, `refused 1 sample (too_old): the sample's time is long ago, first in series {a="b"}`),
+		func(w http.ResponseWriter) {
+			w.Header().Set(remotewrite.HeaderRefused, "too_old=1")
+			answer(400, 0, `refused 1 sample (too_old): the sample's time is long ago, first in series {a="b"}`)(w)
+		},
 		answer(400, 0, "something went wrong"), answer(204, 1, ""))
 	report, err := Import(t.Context(), &made{parts: 4}, to, Options{Connections: 1})
 	if err != nil || report.Samples != 2 || report.LostTotal() != 2 {

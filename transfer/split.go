@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -127,6 +128,9 @@ func (t *Target) has(ctx context.Context, selectors []string) (bool, error) {
 	return len(found) > 0, err
 }
 
+// namesFilter matches the server's refusal of such a parameter as extra_label.
+var namesFilter = regexp.MustCompile(`unknown parameter \W*extra_(label|filters)`)
+
 // ask puts a question to a route below /api/v1, and decodes the answer's data.
 func (t *Target) ask(ctx context.Context, route string, form url.Values, data any) error {
 	ctx, cancel := context.WithTimeout(ctx, questionTimeMax)
@@ -145,11 +149,14 @@ func (t *Target) ask(ctx context.Context, route string, form url.Values, data an
 		return err
 	}
 	defer reply.Body.Close()
-	if code := reply.StatusCode; code == http.StatusBadRequest || code == http.StatusForbidden || code == http.StatusNotFound {
-		return closedError{fmt.Errorf("/api/v1/%s returned %s", route, reply.Status)}
-	}
 	if reply.StatusCode != http.StatusOK {
-		return fmt.Errorf("/api/v1/%s: %w", route, statusError(reply))
+		err := fmt.Errorf("/api/v1/%s: %w", route, statusError(reply))
+		// A proxy that holds its callers to some labels adds a filter to each request. Routes without series refuse that.
+		filtered := reply.StatusCode == http.StatusBadRequest && namesFilter.MatchString(err.Error())
+		if filtered || reply.StatusCode == http.StatusForbidden {
+			return closedError{err}
+		}
+		return refusalError{err, reply.StatusCode}
 	}
 	return json.NewDecoder(io.LimitReader(reply.Body, listBytesMax)).Decode(&struct{ Data any }{data})
 }

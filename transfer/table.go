@@ -90,6 +90,7 @@ func SurveyTable(path string, page CodePage, h TableHints) (TableGuess, error) {
 type CodePage struct{ from encoding.Encoding }
 
 // ParseCodePage finds an encoding by its name, such as windows-1252, cp850 or latin1.
+// Package ianaindex would add 0.6 MB to the binary, and does not know the name cp1252.
 func ParseCodePage(name string) (CodePage, error) {
 	wanted := plainName(name)
 	if wanted == "" || wanted == "utf8" {

@@ -59,8 +59,7 @@ func (c *Client) Export(ctx context.Context, prefix string, to io.Writer) (count
 	}
 	if source.replicated {
 		missing, err = c.scan(ctx, prefix, "values=true&collections=true", visit)
-	}
-	if !source.replicated || count == 0 && BlamesContent(err) { // Release 0.3.0 lists no collections, and counts them.
+	} else {
 		missing, err = c.Scan(ctx, prefix, true, visit)
 	}
 	return count, missing, errors.Join(err, buffered.Flush())
