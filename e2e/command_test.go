@@ -65,7 +65,7 @@ func TestQueryCommand(t *testing.T) {
 	}
 	n.write([]prompb.TimeSeries{series("first", 1, 2, 3.25), series("second", 10, 20, 30)})
 	query := func(args ...string) outcome {
-		return varve(t, append([]string{"query", "--server=" + n.url}, args...)...)
+		return varve(t, append([]string{"query", "--url=" + n.url}, args...)...)
 	}
 	when, start := "--time="+seconds(at), "--start="+seconds(at.Add(-20*time.Second))
 	end := "--end=" + seconds(at)

@@ -5,8 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -172,15 +170,18 @@ func TestLentSnapshotsAreBoundedAndExpire(t *testing.T) {
 	}
 }
 
-func TestBackupOfAnOlderServer(t *testing.T) {
-	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
-	routes := http.NewServeMux()
-	routes.Handle(snapshotPath, httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Address()}))
-	older := httptest.NewServer(routes)
-	defer older.Close()
-	b := backupOf(n, t.TempDir(), new(bytes.Buffer))
-	b.URL = older.URL
-	if err := b.Run(t.Context()); err != nil || len(snapshotsOf(n)) > 0 {
-		t.Errorf("%v, snapshots %v", err, snapshotsOf(n))
+func TestBackupShowsWhyItGotNoSnapshot(t *testing.T) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, "no such location", http.StatusNotFound)
+	}))
+	defer proxy.Close()
+	b := offline.Backup{URL: proxy.URL, Client: proxy.Client()}
+	if err := b.ListOnServer(t.Context()); err == nil || !strings.Contains(err.Error(), "no such location") {
+		t.Errorf("list: %v", err)
+	}
+	b = backupOf(startFull(t, t.TempDir(), func(*config.Config, *Options) {}), t.TempDir(), new(bytes.Buffer))
+	b.URL = proxy.URL
+	if err := b.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "no such location") {
+		t.Errorf("back up: %v", err)
 	}
 }

@@ -282,7 +282,6 @@ func benchQueryCommand(stdout io.Writer) *cobra.Command {
 	})
 	set := cmd.Flags()
 	bindAddress(set, &f.options.Server, "address of the server")
-	bindFormerAddress(set, &f.options.Server)
 	set.StringVar(&f.file, "file", "", "file with one query per line, besides those given as arguments")
 	set.StringVar(&f.start, "start", "-1h", "start of range queries")
 	set.StringVar(&f.end, "end", "now", "end of range queries, time of instant ones")

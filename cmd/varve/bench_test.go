@@ -77,17 +77,17 @@ func TestBenchQuery(t *testing.T) {
 	if err := os.WriteFile(file, []byte("# two\nup\nsum(up)\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out, err := runBench(t, "query", "--server="+url, "--count=3", "--warmup=1", "--step=1m", "--file="+file, "--param=nocache=1", "1+1")
+	out, err := runBench(t, "query", "--url="+url, "--count=3", "--warmup=1", "--step=1m", "--file="+file, "--param=nocache=1", "1+1")
 	if err != nil || strings.Count(out, "\n") != 4 || len(*asked) != 12 {
 		t.Errorf("got %s, %v, asked %d times", out, err, len(*asked))
 	}
-	out, err = runBench(t, "query", "--server="+url, "--json", "up")
+	out, err = runBench(t, "query", "--url="+url, "--json", "up")
 	var results []bench.QueryResult
 	if err != nil || json.Unmarshal([]byte(out), &results) != nil || results[0].Requests != 20 {
 		t.Errorf("got %s, %v", out, err)
 	}
 	url, _ = apiServer(t, 422, nil)
-	if _, err := runBench(t, "query", "--server="+url, "--count=2", "up"); err == nil || !strings.Contains(err.Error(), "2 requests for \"up\" failed: status 422") {
+	if _, err := runBench(t, "query", "--url="+url, "--count=2", "up"); err == nil || !strings.Contains(err.Error(), "2 requests for \"up\" failed: status 422") {
 		t.Errorf("got %v", err)
 	}
 }

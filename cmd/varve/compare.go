@@ -46,7 +46,7 @@ type comparison struct {
 	}
 	Differing map[string]int
 	Damaged   map[string]string
-	Keys      *keysComparison // nil: the node is of an older version
+	Keys      keysComparison
 }
 
 // keysComparison is what the leader has found of keys, documents and memory keyspaces.
@@ -82,9 +82,9 @@ func (p *program) clusterCompare(ctx context.Context, c *clusterStatus) error {
 		return err
 	case len(found.Differences) > 0:
 		return errors.New("nodes have different samples")
-	case keys != nil && len(keys.Differences) > 0:
+	case len(keys.Differences) > 0:
 		return errors.New("nodes have different keys")
-	case keys != nil && len(keys.Unread) > 0:
+	case len(keys.Unread) > 0:
 		return errors.New("nodes cannot read all their keys")
 	case len(found.Damaged) > 0:
 		return errors.New("nodes have damaged data")
@@ -108,10 +108,8 @@ func (c *comparison) write(w io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(c.Damaged)) {
 		fmt.Fprintf(w, "%s: %s\n", name, terminal.Text(c.Damaged[name]))
 	}
-	if c.Keys != nil {
-		c.Keys.write(w)
-	}
-	if len(c.Missing) > 0 || c.Keys != nil && (c.Keys.Skipped != "" || len(c.Keys.Absent) > 0) {
+	c.Keys.write(w)
+	if len(c.Missing) > 0 || c.Keys.Skipped != "" || len(c.Keys.Absent) > 0 {
 		fmt.Fprintln(w, "the comparison is incomplete: not all nodes were compared. Remove the cause above, and compare again")
 	}
 	return nil

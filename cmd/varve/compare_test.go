@@ -14,7 +14,8 @@ func TestClusterCompare(t *testing.T) {
 		if r.Method != http.MethodPost || r.URL.Path != "/api/v1/admin/cluster/compare" {
 			t.Errorf("%s %s", r.Method, r.URL)
 		}
-		fmt.Fprintf(w, `{"status":"success","data":{"nodes":["n1","n3"],"missing":[],"compared":7,"waiting":1,"differences":[%s]}}`, differences)
+		fmt.Fprintf(w, `{"status":"success","data":{"nodes":["n1","n3"],"missing":[],"compared":7,"waiting":1,"differences":[%s],
+"keys":{"nodes":["n1"],"spans":2}}}`, differences)
 	}))
 	defer server.Close()
 	run := func(want int) string {
@@ -27,11 +28,12 @@ func TestClusterCompare(t *testing.T) {
 		return out.String()
 	}
 	const equal = "compared with n1, n3: 7 partitions, 1 more cannot be compared yet\n"
-	if got := run(exitOK); got != equal {
+	const keys = "keys compared on n1: 2 spans\n"
+	if got := run(exitOK); got != equal+keys {
 		t.Errorf("it says %s", got)
 	}
 	differences = `{"tenantName":"default","tenant":0,"start":1893369600000,"digests":{"n1":"a","n2":"b","n3":"a"},"outvoted":["n2"]}`
-	if got := run(exitFailed); got != equal+"tenant default, partition of 2029-12-31T00:00:00Z: nodes differ, n2 has other samples than the others\nvarve: nodes have different samples\n" {
+	if got := run(exitFailed); got != equal+"tenant default, partition of 2029-12-31T00:00:00Z: nodes differ, n2 has other samples than the others\n"+keys+"varve: nodes have different samples\n" {
 		t.Errorf("it says %s", got)
 	}
 }

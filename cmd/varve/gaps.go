@@ -58,9 +58,6 @@ func (p *program) gapsCommand() *cobra.Command {
 	decide := func(use, short, help, method, suffix string) *cobra.Command {
 		cmd := bound(newCommand(use+" ID", short, help, func(ctx context.Context, args []string) error {
 			data, err := callNode(ctx, &reach, method, address, "/api/v1/admin/gaps/"+url.PathEscape(args[0])+suffix)
-			if err != nil && strings.Contains(err.Error(), "admin APIs disabled") { // Release 0.4.0 refuses so.
-				err = fmt.Errorf("%w: start the server with --web.enable-admin-api", err)
-			}
 			if err != nil {
 				return err
 			}

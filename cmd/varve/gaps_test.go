@@ -32,7 +32,7 @@ func TestOnlySomeGapsChangeTheExitCode(t *testing.T) {
 			}
 		}
 		if notice := gap.Parse(header)[0].Notice().Error(); transfer.Incomplete(notice) {
-			t.Errorf("the commands of release 0.3.0 fail at %q", notice)
+			t.Errorf("the notice %q counts as missing data", notice)
 		}
 	}
 }

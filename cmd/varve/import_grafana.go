@@ -197,8 +197,6 @@ func readDashboardReport(response *http.Response) (json.RawMessage, error) {
 		return nil, err
 	case http.StatusConflict:
 		return nil, fmt.Errorf("%w (--name, --overwrite)", err)
-	case http.StatusNotFound:
-		err = fmt.Errorf("the server or its leader may run a release without this import: %w", err)
 	}
 	return nil, unusableServer{err}
 }

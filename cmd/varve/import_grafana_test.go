@@ -12,8 +12,8 @@ import (
 func TestImportGrafana(t *testing.T) {
 	const shop = `{"title":"Shop","uid":"shop","panels":[{"type":"graph","targets":[{"expr":"orders"}]},{"type":"logs","title":"Log\u001b"}]}`
 	address := serveVarve(t)
-	older := httptest.NewServer(http.NotFoundHandler())
-	defer older.Close()
+	foreign := httptest.NewServer(http.NotFoundHandler())
+	defer foreign.Close()
 	configMap := func(title string) string {
 		return "\n- metadata: {name: " + title + "}\n  data:\n    a.json: |-\n      " + strings.Replace(shop, "Shop", title, 1)
 	}
@@ -46,7 +46,7 @@ func TestImportGrafana(t *testing.T) {
 			`"Nodes" unchanged`, "Total\n  dashboards  2 of 2 imported\n  panels      2 of 4 keep their meaning, 0 changed, 2 left out\n",
 		}},
 		{[]string{dir + "/k/service.yaml"}, 1, []string{"no ConfigMap"}},
-		{[]string{dir, "--url=" + older.URL}, 1, []string{"stopped at", "release without this import"}},
+		{[]string{dir, "--url=" + foreign.URL}, 1, []string{"stopped at", "404"}},
 	} {
 		code, out, said := ask(t, append([]string{"import", "grafana", "--url=" + address}, c.args...)...)
 		for _, want := range c.want {

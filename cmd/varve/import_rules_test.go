@@ -17,7 +17,7 @@ func TestAnImportTellsOfRulesThatHaveNotWaited(t *testing.T) {
 	round := time.Now().Add(-5 * time.Second)
 	routes := http.NewServeMux()
 	routes.Handle("/", httputil.NewSingleHostReverseProxy(parsed))
-	routes.HandleFunc("/api/v1/gaps/import", http.NotFound) // as in release 0.3.0
+	routes.HandleFunc("/api/v1/gaps/import", http.NotFound) // as behind a proxy that lacks the route
 	routes.HandleFunc("GET /api/v1/rules", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"data":{"groups":[{"interval":3600,"lastEvaluation":%q,`, round.Format(time.RFC3339Nano))
 		fmt.Fprint(w, `"rules":[{"name":"total","query":"sum(rate(load[1d])) + sum({__name__=~'load_.+'}) + sum({job='a'})"}]}]}}`)

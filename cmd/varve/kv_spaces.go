@@ -133,12 +133,7 @@ func eachKeyspace(ctx context.Context, c *keys.Client, sizes bool, visit func(de
 		if sizes {
 			path += "&sizes=true"
 		}
-		err := c.Call(ctx, http.MethodGet, path, nil, &page)
-		if refusal, ok := errors.AsType[*keys.Refusal](err); ok && sizes && refusal.Status == http.StatusBadRequest {
-			sizes = false // An older server has none.
-			continue
-		}
-		if err != nil {
+		if err := c.Call(ctx, http.MethodGet, path, nil, &page); err != nil {
 			return err
 		}
 		for _, space := range page.Spaces {

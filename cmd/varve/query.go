@@ -74,7 +74,6 @@ func (c *questioner) command() *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = c.checkArguments, cobra.NoFileCompletions
 	set := cmd.Flags()
 	bindAddress(set, &c.server, "address of the server")
-	bindFormerAddress(set, &c.server)
 	set.StringVar(&c.at, "time", "now", "time of an instant query")
 	set.StringVar(&c.start, "start", "", "start of a range query")
 	set.StringVar(&c.end, "end", "", "end of a range query; a day, month or year is included (default now)")

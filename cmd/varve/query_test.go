@@ -55,7 +55,7 @@ func TestQueryFormats(t *testing.T) {
 		{"up --start=now-1d --end=now-12h --format=csv", "/api/v1/query_range?end=1759956800&query=up&start=1759913600&step=600",
 			"time,job,value\n2025-10-09T07:53:20.000Z,a,0\n2025-10-09T08:23:20.000Z,a,5\n2025-10-09T08:53:20.000Z,a,10\n"},
 	} {
-		stdout, stderr, err := askVarve(t, append(strings.Fields(c.args), "--server="+url)...)
+		stdout, stderr, err := askVarve(t, append(strings.Fields(c.args), "--url="+url)...)
 		if err != nil || stdout != c.want {
 			t.Errorf("%s: got %q, %v, want %q", c.args, stdout, err, c.want)
 		}
@@ -83,7 +83,7 @@ func TestQueryDrawsRanges(t *testing.T) {
 a {job="a"}  min 0  max 10  last 10
 `
 	for _, args := range [][]string{{"up", "--start=-1h"}, {"up", "--format=graph"}} {
-		stdout, _, err := askVarve(t, append(args, "--server="+url)...)
+		stdout, _, err := askVarve(t, append(args, "--url="+url)...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestQueryErrors(t *testing.T) {
 		want  string
 	}{
 		{"up(", false, "bad_data: 1:3: parse error: unexpected end of input"},
-		{"up --server=http://127.0.0.1:1", false, "request to http://127.0.0.1:1"},
+		{"up --url=http://127.0.0.1:1", false, "request to http://127.0.0.1:1"},
 		{"", true, "0 arguments were given"},
 		{"up down", true, "2 arguments were given"},
 		{"up --format=xml", true, `--format is "xml"`},
@@ -123,7 +123,7 @@ func TestQueryErrors(t *testing.T) {
 		{"up --nonsense", true, "unknown flag"},
 		{"up --url=ftp://host", true, "http://host:port"},
 	} {
-		_, _, err := askVarve(t, append([]string{"--server=" + url}, strings.Fields(c.args)...)...)
+		_, _, err := askVarve(t, append([]string{"--url=" + url}, strings.Fields(c.args)...)...)
 		if err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, errUsage) != c.usage {
 			t.Errorf("%s: got %v, want %s", c.args, err, c.want)
 		}

@@ -108,9 +108,3 @@ func bindAddress(set *pflag.FlagSet, to *string, usage string) {
 	*to = "http://127.0.0.1:7480"
 	set.Var(&address{to: to}, "url", usage)
 }
-
-// bindFormerAddress keeps the name that the flag had in some commands.
-func bindFormerAddress(set *pflag.FlagSet, to *string) {
-	set.Var(&address{to: to}, "server", "")
-	set.Lookup("server").Hidden = true
-}

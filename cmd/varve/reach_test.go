@@ -36,8 +36,6 @@ func TestCommandsBringCredentials(t *testing.T) {
 	reach := []string{"--tls.ca-file=" + filepath.Join(dir, "ca"), "--auth.token-file=" + filepath.Join(dir, "token"), "--tenant=team-a"}
 	for _, command := range [][]string{
 		{"health", "--url=" + server.URL},
-		{"query", "--server=" + server.URL, "1"},
-		{"bench", "query", "--server=" + server.URL, "--count=1", "--warmup=0", "1"},
 		{"bench", "ingest", "--url=" + server.URL, "--series=10", "--samples=10", "--retries=0"},
 	} {
 		run := func(args ...string) (int, string) {

@@ -9,7 +9,6 @@ import (
 	"io"
 	"math"
 	"net/http"
-	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -85,8 +84,7 @@ func regionTrouble(s *region.Status) error {
 	if len(s.Details[region.DetailUndeclared]) > 0 {
 		return errUndeclared
 	}
-	differs := func(k region.KeyspaceStatus) bool { return k.State == region.StateDiffers } // Release 0.3.0 has only this.
-	if len(s.Details[region.DetailAwaited]) > 0 || slices.ContainsFunc(s.Keyspaces, differs) {
+	if len(s.Details[region.DetailAwaited]) > 0 {
 		return errAwaited
 	}
 	return nil

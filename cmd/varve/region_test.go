@@ -43,7 +43,6 @@ warning: shard 2 is silent
 
 func TestRegionStatusFailsUntilAllAgree(t *testing.T) {
 	for _, s := range []region.Status{
-		{Keyspaces: []region.KeyspaceStatus{{State: region.StateDiffers}}},
 		{Details: map[string][]any{region.DetailAwaited: {"Tenant a"}}},
 	} {
 		if err := regionTrouble(&s); !errors.Is(err, errAwaited) {

@@ -112,37 +112,14 @@ func (p *program) statusCommand() *cobra.Command {
 
 // askHealth fails if the server cannot be reached, does not know the caller, or holds it to some series.
 func askHealth(ctx context.Context, c *keys.Client, timeout time.Duration) (health.Report, error) {
-	get := func(ctx context.Context, path string, response any) error {
-		err := c.Call(ctx, http.MethodGet, path, nil, response)
-		if refusal, ok := errors.AsType[*keys.Refusal](err); ok && refusal.Status == http.StatusNotFound {
-			return fmt.Errorf("%w: %w", report.ErrNoRoute, err)
-		}
-		return err
-	}
 	var response struct{ Data health.Report }
 	// The server needs some of the time to say which parts have not responded.
-	err := get(ctx, fmt.Sprintf("/api/v1/status/health?timeout=%dms", max(timeout.Milliseconds()*4/5, 1)), &response)
-	refusal, refused := errors.AsType[*keys.Refusal](err)
-	if len(response.Data.Parts) > 0 || err != nil && (!refused || refusal.Status == http.StatusUnauthorized) {
-		return response.Data, err
-	}
-	if refused && refusal.Status == http.StatusForbidden {
-		var access struct{ Data struct{ Restricted bool } }
-		if get(ctx, "/api/v1/status/access", &access) == nil && access.Data.Restricted { // Each line would be refused too.
-			return health.Report{}, err
-		}
-	}
-	var built struct{ Data struct{ VarveVersion string } }
-	err = get(ctx, "/api/v1/status/buildinfo", &built)
-	if refusal, refused := errors.AsType[*keys.Refusal](err); refused && refusal.Status != http.StatusUnauthorized {
-		err = nil // It costs only its line.
-	} else if err == nil && built.Data.VarveVersion == "" {
+	path := fmt.Sprintf("/api/v1/status/health?timeout=%dms", max(timeout.Milliseconds()*4/5, 1))
+	err := c.Call(ctx, http.MethodGet, path, nil, &response)
+	if err == nil && len(response.Data.Parts) == 0 {
 		err = fmt.Errorf("the server at %s is not Varve", c.Server)
 	}
-	if err != nil {
-		return health.Report{}, err
-	}
-	return report.Older(ctx, c.Server, get), nil
+	return response.Data, err
 }
 
 func (p *program) writeFacts(facts []*fact) error {

@@ -2,26 +2,34 @@ package main
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"path"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/valyala/fasthttp"
+
+	"github.com/varve-db/varve/server/report"
+	"github.com/varve-db/varve/tenant"
 )
 
 // quietServer has the data of a server without trouble, by the last word of each route.
 var quietServer = map[string]string{
-	"ha":          `{"pairs":[]}`,
-	"buildinfo":   `{"varveVersion":"1.2"}`,
-	"runtimeinfo": `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true,"dataFormat":6}`,
-	"rules":       `{"groups":[{"rules":[{"type":"alerting","health":"ok"}]}]}`,
-	"alerts":      "404",
-	"targets":     `{"activeTargets":[{"health":"up"}]}`,
-	"overview":    `{"writes":{"samplesPerSecond":1234.5},"disk":{"usedBytes":1024,"freeBytes":2048,"outlook":"lasts","text":"It lasts."}}`,
-	"backup":      `{"to":"/b","last":{"bytes":10},"ageSeconds":7300}`,
-	"cluster":     `{"alone":true}`,
-	"omitted":     `{}`, "damage": `{}`, "regions": `{}`, "forward": `{}`, "takeover": `{"state":"none"}`,
+	"ha":           `{"pairs":[]}`,
+	"buildinfo":    `{"varveVersion":"1.2"}`,
+	"runtimeinfo":  `{"startTime":"2026-01-01T00:00:00Z","serverTime":"2026-01-04T00:00:00Z","reloadConfigSuccess":true,"dataFormat":6}`,
+	"rules":        `{"groups":[{"rules":[{"type":"alerting","health":"ok"}]}]}`,
+	"alerts":       "404",
+	"targets":      `{"activeTargets":[{"health":"up"}]}`,
+	"overview":     `{"writes":{"samplesPerSecond":1234.5},"disk":{"usedBytes":1024,"freeBytes":2048,"outlook":"lasts","text":"It lasts."}}`,
+	"backup":       `{"to":"/b","last":{"bytes":10},"ageSeconds":7300}`,
+	"cluster":      `{"alone":true}`,
+	"scrape_pools": `{}`,
+	"omitted":      `{}`, "damage": `{}`, "regions": `{}`, "forward": `{}`, "takeover": `{"state":"none"}`,
 }
 
 // statusUser asks a server whose answers differ from quietServer by pairs of route and data or status.
@@ -30,16 +38,38 @@ func statusUser(t *testing.T, changes ...string) user {
 	for i := 0; i < len(changes); i += 2 {
 		changed[changes[i]] = changes[i+1]
 	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		route, status := path.Base(r.URL.Path), 0
+	respond := func(route string) (status int, body string) {
 		data := cmp.Or(changed[route], quietServer[route], "404")
 		if _, err := fmt.Sscan(data, &status); err == nil {
-			http.Error(w, `{"error":"refused"}`, status)
-		} else if route == "alerts" {
-			fmt.Fprint(w, data)
-		} else {
-			fmt.Fprintf(w, `{"status":"success","data":%s}`, data)
+			return status, `{"error":"refused"}`
 		}
+		if route == "alerts" {
+			return http.StatusOK, data
+		}
+		return http.StatusOK, `{"status":"success","data":` + data + "}"
+	}
+	ready := make(chan struct{})
+	close(ready)
+	checks := report.New(report.Options{
+		Ready: ready, Metrics: prometheus.NewRegistry(), Enter: func() (func(), error) { return func() {}, nil },
+		Route: func(request *fasthttp.RequestCtx, _ string) {
+			status, body := respond(path.Base(string(request.Path())))
+			request.SetStatusCode(status)
+			request.SetBodyString(body)
+		},
+	})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		route := path.Base(r.URL.Path)
+		if route == "health" && changed[route] == "" {
+			var request fasthttp.RequestCtx
+			request.Request.SetRequestURI(r.RequestURI)
+			found, _ := checks.Serve(&request, tenant.Default, nil)
+			_ = json.NewEncoder(w).Encode(map[string]any{"data": found}) // The command reports a broken response.
+			return
+		}
+		status, body := respond(route)
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
 	}))
 	t.Cleanup(server.Close)
 	return user{t: t, env: []string{"VARVE_URL=" + server.URL}}.atTerminal()
@@ -94,8 +124,8 @@ func TestStatus(t *testing.T) {
 		{[]string{"health", `{"parts":[{"name":"new","state":"problem","findings":[{"severity":"problem","text":"Bad.","nodes":["n2"],
 			"details":[{"text":"d"}],"advice":"Act."}]}]}`}, exitDegraded, "new PROBLEM Bad (on n2). - d > Act."},
 		{[]string{"health", `{"parts":[{"name":"disk","state":"unknown","findings":[{"kind":"unanswered"}]}]}`}, exitFailed, "incomplete: disk"},
-		{[]string{"buildinfo", "401"}, exitFailed, "refused (401)"},
-		{[]string{"buildinfo", "{}"}, exitFailed, "is not Varve"},
+		{[]string{"health", "401"}, exitFailed, "refused (401)"},
+		{[]string{"health", "{}"}, exitFailed, "is not Varve"},
 	} {
 		statusUser(t, c.changes...).want(c.code, "status", c.want)
 	}
@@ -142,9 +172,11 @@ func TestARefusedRouteCostsItsLine(t *testing.T) {
 	}
 }
 
-func TestStatusTellsARestrictedCallerOnce(t *testing.T) {
-	if out := statusUser(t, "health", "403", "access", `{"restricted":true}`).want(exitFailed, "status", "refused"); out != "" {
-		t.Errorf("the status has lines: %s", out)
+func TestStatusShowsTheRefusalOfTheServer(t *testing.T) {
+	for _, status := range []string{"400", "403", "404", "503"} {
+		if out := statusUser(t, "health", status).want(exitFailed, "status", "refused", status); out != "" {
+			t.Errorf("after %s the status has lines: %s", status, out)
+		}
 	}
 }
 

@@ -224,10 +224,6 @@ func (p *program) topicTailCommand() *cobra.Command {
 			}
 		}
 		err := t.Run(ctx)
-		if r, ok := errors.AsType[*keys.Refusal](err); ok && strings.Contains(r.Message, `"back"`) && !cmd.Flags().Changed("last") {
-			t.Back = 0 // An older server shows only new messages.
-			err = t.Run(ctx)
-		}
 		if err != nil && ctx.Err() == nil {
 			return err
 		}

@@ -62,9 +62,6 @@ func (p *program) usageCommand() *cobra.Command {
 		}
 		asked := url.Values{"since": {since}, "ignore": ignore, "limit": {fmt.Sprint(limit)}, "accept_missed": {fmt.Sprint(accept)}}
 		data, err := callNode(ctx, &reach, http.MethodGet, address, "/api/v1/status/usage?"+asked.Encode())
-		if reply, ok := errors.AsType[foreignReply](err); ok && reply.status == http.StatusNotFound {
-			err = fmt.Errorf("release 0.3.0 records no reads, so check --url and that all nodes are upgraded: %w", err)
-		}
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/internal/connect"
 	"github.com/varve-db/varve/internal/sleep"
@@ -33,15 +32,15 @@ const (
 	returnMax  = 30 * time.Second
 )
 
-var errNoRoute = errors.New("404 Not Found")
+var (
+	errNotFound = errors.New("404 Not Found")
+	errTooLarge = errors.New("413 Request Entity Too Large")
+)
 
 // runOnServer has the server make a backup into its backup.to.
 func (b Backup) runOnServer(ctx context.Context) error {
 	var result backup.Result
 	err := b.ask(ctx, http.MethodPost, backupRoute, &result)
-	if errors.Is(err, errNoRoute) {
-		err = fmt.Errorf("%w (an older server makes no backups itself: name a place with --to=/mnt/backups)", err)
-	}
 	if err != nil {
 		return fmt.Errorf("back up: %w", err)
 	}
@@ -53,7 +52,7 @@ func (b Backup) ListOnServer(ctx context.Context) error {
 	var list struct{ Backups []backup.Entry }
 	err := b.ask(ctx, http.MethodGet, listRoute, &list)
 	if err != nil {
-		return fmt.Errorf("list the backups: %w. Without a server, or with an older one, name the place: --to=/mnt/backups", err)
+		return fmt.Errorf("list the backups: %w. Without a server, name the place: --to=/mnt/backups", err)
 	}
 	return b.list(list.Backups)
 }
@@ -61,16 +60,12 @@ func (b Backup) ListOnServer(ctx context.Context) error {
 // borrowSnapshot has the server lend a snapshot, and renews the loan until the snapshot is released.
 func (b Backup) borrowSnapshot(ctx context.Context, held backup.Held) (taken snapshot, err error) {
 	var reply snapshotReply
-	body := held.Text()
-	err = b.askWith(ctx, http.MethodPost, loansRoute, body, &reply)
-	if err != nil && len(body) > api.Bodyless { // An older server, or a proxy, refuses so large a body.
+	err = b.askWith(ctx, http.MethodPost, loansRoute, held.Text(), &reply)
+	if errors.Is(err, errTooLarge) { // A proxy may refuse a long list. The list only saves work.
 		err = b.ask(ctx, http.MethodPost, loansRoute, &reply)
 	}
-	if errors.Is(err, errNoRoute) {
-		return b.snapshotOfOlderServer(ctx)
-	}
 	if err == nil {
-		err = reply.check(config.LentPrefix)
+		err = reply.check()
 	}
 	if err != nil {
 		return taken, fmt.Errorf("make a snapshot: %w", err)
@@ -85,7 +80,7 @@ func (b Backup) borrowSnapshot(ctx context.Context, held backup.Held) (taken sna
 		running.Wait()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnMax)
 		defer cancel()
-		if err := b.ask(ctx, http.MethodDelete, loan, nil); err != nil && !errors.Is(err, errNoRoute) {
+		if err := b.ask(ctx, http.MethodDelete, loan, nil); err != nil && !errors.Is(err, errNotFound) {
 			fmt.Fprintln(b.Progress, "the server did not take its snapshot back, and removes it later by itself")
 		}
 		return nil
@@ -116,37 +111,14 @@ func (b Backup) find(reply snapshotReply) (dir string, err error) {
 	return "", fmt.Errorf("find the snapshot: %w (--to needs to read the server's data folder: name it with --storage.path, or leave --to out and the server stores the backup in its backup.to)", err)
 }
 
-// snapshotOfOlderServer uses the admin API. That server neither tells its folder nor removes the
-// snapshot.
-func (b Backup) snapshotOfOlderServer(ctx context.Context) (taken snapshot, err error) {
-	// A snapshot that is not found cannot be removed.
-	if _, err := os.Stat(filepath.Join(b.Path, config.StoreFolder)); err != nil {
-		return taken, fmt.Errorf("find the data folder: %w (--storage.path must be the folder that the server uses)", err)
-	}
-	var reply snapshotReply
-	if err = b.ask(ctx, http.MethodPost, "/api/v1/admin/tsdb/snapshot", &reply); err == nil {
-		err = reply.check("")
-	}
-	if err != nil {
-		return taken, fmt.Errorf("make a snapshot: %w (an older server needs web.enable-admin-api for it)", err)
-	}
-	taken = reply.snapshot
-	taken.dir = filepath.Join(b.Path, config.SnapshotFolder, reply.Name)
-	if _, err := os.Stat(taken.dir); err != nil {
-		return taken, fmt.Errorf("find the snapshot: %w (--storage.path must be the folder that the server uses; the snapshot stays there)", err)
-	}
-	taken.release = func() error { return os.RemoveAll(taken.dir) }
-	return taken, nil
-}
-
 type snapshotReply struct {
 	Name, Path string
 	snapshot
 }
 
 // check refuses a name that could lead to another folder than a snapshot's.
-func (r snapshotReply) check(prefix string) error {
-	if !fs.ValidPath(r.Name) || r.Name == "." || strings.ContainsAny(r.Name, `/\`) || !strings.HasPrefix(r.Name, prefix) {
+func (r snapshotReply) check() error {
+	if !fs.ValidPath(r.Name) || r.Name == "." || strings.ContainsAny(r.Name, `/\`) || !strings.HasPrefix(r.Name, config.LentPrefix) {
 		return fmt.Errorf("the server returned %q instead of the name of a snapshot: is it a Varve?", r.Name)
 	}
 	return nil
@@ -195,7 +167,9 @@ func (b Backup) askWith(ctx context.Context, method, route, body string, data an
 	}
 	switch {
 	case response.StatusCode == http.StatusNotFound:
-		return fmt.Errorf("%s returned %w", at, errNoRoute)
+		return fmt.Errorf("%s returned %w: %s", at, errNotFound, reply.Error)
+	case response.StatusCode == http.StatusRequestEntityTooLarge:
+		return fmt.Errorf("%s returned %w: %s", at, errTooLarge, reply.Error)
 	case response.StatusCode/100 != 2, data != nil && err != nil:
 		return fmt.Errorf("%s returned %s: %s", at, response.Status, reply.Error)
 	}

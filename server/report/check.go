@@ -29,7 +29,6 @@ type source struct {
 	get     Get
 	address string // as the client knows it
 	tenant  string // empty for the default one
-	older   bool   // It knows no parameter that release 0.3.0 lacks.
 }
 
 // check judges a part, or one side of it.
@@ -46,12 +45,6 @@ var (
 	}
 	nodeChecks = []check{{"server", (*line).reload}, {"targets", (*line).omitted}, {"disk", (*line).disk}, {"disk", (*line).damage}}
 )
-
-// Older returns the report of a server that makes none itself.
-func Older(ctx context.Context, address string, get Get) health.Report {
-	s := source{get: get, address: address, older: true}
-	return newReport(s.run(ctx, slices.Concat(tenantChecks, clusterChecks, nodeChecks)))
-}
 
 // run runs all checks at once, so that one which waits for a leader delays no other.
 func (s source) run(ctx context.Context, checks []check) []health.Finding {

@@ -1,8 +1,7 @@
 // Package report makes the one report of health, from what the status routes and the parts of all nodes say.
 //
 // A check reads routes, and says its findings. The node that a client has reached runs the checks about
-// the whole cluster. Every node runs those about itself, and the hooks of its parts. varve status runs the
-// checks itself for a server of an earlier release, over HTTP.
+// the whole cluster. Every node runs those about itself, and the hooks of its parts.
 //
 // Equal findings of several nodes merge. server/certs adds the ends of certificates, and server/fulldisk
 // pages for a full disk without a rule. Background jobs report their failures through their context

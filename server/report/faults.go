@@ -73,7 +73,7 @@ func (s *clusterStatus) obstacle() string {
 	case !s.Complete:
 		return "it waits for other nodes"
 	}
-	for _, g := range s.Groups { // Earlier releases do not send NotReady.
+	for _, g := range s.Groups { // NotReady stays empty for as long as an election may take.
 		if g.Leader == "" || g.Error != "" {
 			return "it follows no leader of " + g.Name
 		}

@@ -114,9 +114,7 @@ func (l *line) targets(ctx context.Context) {
 	if waiting := len(data.ActiveTargets) - states["up"] - states["down"]; waiting > 0 {
 		l.say(unscraped, "too-early", "%s not scraped yet", readable.Count(waiting))
 	}
-	if !l.older {
-		l.idleJobs(ctx, scraped)
-	}
+	l.idleJobs(ctx, scraped)
 }
 
 // idleJobs names the jobs without targets. They have no series up, so no alert tells of them.
@@ -169,11 +167,7 @@ func (l *line) refused(ctx context.Context) {
 
 // readOverview reads the writes or the disk.
 func (l *line) readOverview(ctx context.Context, half string, o *overview) bool {
-	path := "status/overview"
-	if !l.older {
-		path += "?only=" + half
-	}
-	return l.read(ctx, "the "+half, path, o)
+	return l.read(ctx, "the "+half, "status/overview?only="+half, o)
 }
 
 // overview is the answer of /api/v1/status/overview.

@@ -50,7 +50,7 @@ func (l *line) regions(ctx context.Context) {
 			down = append(down, strings.TrimSuffix(fmt.Sprintf("%s is %s: %s", p.Name, p.State, p.LastError), ": "))
 			continue
 		}
-		note(p.Stuck || l.older && strings.HasPrefix(p.LastError, "samples stay queued"), "samples for %s stay queued", p.Name)
+		note(p.Stuck, "samples for %s stay queued", p.Name)
 		note(max(p.SampleLagSeconds, p.KeyLagSeconds) > regionLagSecondsMax, "this region is over a minute behind %s", p.Name)
 		note(math.Abs(p.ClockOffsetSeconds) > clockOffsetSecondsMax, "the clock differs by over a second from that of %s", p.Name)
 	}

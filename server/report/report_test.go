@@ -30,7 +30,7 @@ func TestSilencedAlertsNeedNoSilence(t *testing.T) {
 }
 
 func TestTargetsThatLackMemoryGetTheirOwnAdvice(t *testing.T) {
-	l := line{source: source{older: true, get: func(_ context.Context, _ string, response any) error {
+	l := line{source: source{get: func(_ context.Context, _ string, response any) error {
 		return json.Unmarshal([]byte(`{"data": {"activeTargets": [{"health": "up"},
 			{"health": "down", "lastError": "connection refused"},
 			{"health": "down", "lastErrorType": "memory", "lastError": "memory limit exceeded: the page and its series need more"}]}}`), response)
