@@ -43,12 +43,12 @@ type keptMemory struct {
 
 // keptBy are the metrics that tell what is kept.
 var keptBy = []struct{ metric, name string }{
-	{"varve_tsdb_head_bytes", "samples that wait for their flush"},
-	{"varve_kv_cache_bytes", "blocks of tables"},
-	{"varve_kv_hot_cache_bytes", "recently read keys"},
-	{"varve_query_cache_bytes", "results of queries"},
-	{"varve_tsdb_facts_cache_bytes", "series that were found"},
-	{"varve_tsdb_times_cache_bytes", "timestamps of sealed days"},
+	{"varve_tsdb_head_bytes", "samples in memory"},
+	{"varve_kv_cache_bytes", "block cache"},
+	{"varve_kv_hot_cache_bytes", "key cache"},
+	{"varve_query_cache_bytes", "query cache"},
+	{"varve_tsdb_facts_cache_bytes", "series cache"},
+	{"varve_tsdb_times_cache_bytes", "timestamp cache"},
 }
 
 // keptMemories reads them. What cannot be gathered is left out.

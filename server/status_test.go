@@ -68,7 +68,7 @@ func TestStatusTellsWhoHoldsMemory(t *testing.T) {
 		t.Fatal("a request holds more than there is")
 	}
 	n.get("/api/v1/status/memory").want(t, "status", 200,
-		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"blocks of tables","bytes":5}],`+
+		`{"limitBytes":67108864,"waiting":0,"uses":[{"name":"tests","bytes":1048576,"peakBytes":1048576,"requests":2,"refused":1}],"kept":[{"name":"block cache","bytes":5}],`+
 			`"basis":{"bytes":0,"source":"","keyBytes":0,"gomemlimit":false},`+
 			`"node":{"limitBytes":1000000000,"source":"cgroup","seriesBytes":200000000,"seriesMaxBytes":600000000,`+
 			`"requestRoomBytes":450000000,"cacheRoomBytes":498951424,"series":[{"name":"index","bytes":200000000}]}}`)

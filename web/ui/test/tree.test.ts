@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { addStep, nameText, partialText, patternBytes, totalText, ungrouped, unlisted, type Level } from '../src/data/browse/level'
+import { addStep, nameText, partialText, patternBytes, totalText, unlisted, type Level } from '../src/data/browse/level'
 
 const step = (names: string[], more: Partial<Level> = {}): Level => ({
   names: names.map((n) => ({ name64: btoa(n), group: n.endsWith(':'), keys: 1, bytes: 10, row: { key: n, type: 'string' } })),
@@ -17,10 +17,4 @@ test('steps add up to the first names, and a partial sum says so', () => {
 
 test('a pattern keeps its quoting', () => {
   expect(String.fromCharCode(...patternBytes(String.raw`\*\\x41\x41`))).toBe(String.raw`\*\\x41A`)
-})
-
-test('the page of an older node is filtered or refused', () => {
-  const rows = [{ key: 'a', type: 'set' }, { key: 'b', type: 'hash' }, { key: 'c', type: 'set' }] as const
-  expect(ungrouped([...rows], { type: 'set', from: 'a' }).names.map(nameText)).toEqual(['c'])
-  expect(() => ungrouped([...rows], { match: 'a*' })).toThrow('newer release')
 })

@@ -52,9 +52,8 @@ async function openGroup(running: Group, alert: string, signal: AbortSignal): Pr
   const response = await request(`${address(running.file, running.name)}?format=json`, { signal })
   if (!response.ok && response.status !== 404) await read(response)
   const version = versionOf(response)
-  // An older node answers in YAML.
-  if (version && response.headers.get('Content-Type')?.includes('json')) return { group: await response.json(), version }
-  return { group: asWritten(running), readOnly: 'The ruler API is off, or a node of an older release serves it.' }
+  if (version) return { group: await response.json(), version }
+  return { group: asWritten(running), readOnly: 'The ruler API is off.' }
 }
 
 // asWritten makes a copy: a running rule has lost its comments, and has its group's labels.

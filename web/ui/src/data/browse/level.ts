@@ -1,10 +1,9 @@
 // One level of the tree of keys. The server counts in short steps, and the page adds them up.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { ApiError } from '../../shared/api'
 import { count, counted, formatNumber, percentage } from '../../shared/format'
-import { escape, ofBase64, toBase64, toParameter, unescape } from './bytes'
-import { keyOf, load, path, type Row } from './source'
+import { escape, ofBase64, toParameter, unescape } from './bytes'
+import { load, path, type Row } from './source'
 
 // A Name is a group or a key. It has a row while it stands for one key.
 export interface Name { name64: string; group?: boolean; keys: number; bytes: number; row?: Row }
@@ -51,17 +50,9 @@ async function loadStep(search: Search, after: string, signal: AbortSignal): Pro
   const { space, prefix, separators, match = '', type = '', from, limit } = search
   const query = `prefix=${toParameter(unescape(prefix))}&match=${toParameter(patternBytes(match))}` +
     `${from === undefined ? '' : `&from=${toParameter(unescape(from))}`}&${new URLSearchParams({ separators, type, after, limit: String(limit) })}`
-  const { data, warnings } = await load<Level & { warning?: string; rows?: Row[] }>(`${path(space)}?${query}`, signal)
+  const { data, warnings } = await load<Level & { warning?: string }>(`${path(space)}?${query}`, signal)
   if (data.warning) warnings.push(data.warning)
-  return { ...data, ...(data.rows && ungrouped(data.rows, search)), warnings }
-}
-
-// ungrouped makes a step of the plain page with which an older node responds.
-export function ungrouped(rows: Row[], { match, type, from }: Partial<Search>) {
-  if (match) throw new ApiError('a pattern needs a newer release on the node that has these keys', 'unavailable', 503)
-  const names = rows.map((row): Name => ({ name64: toBase64(unescape(keyOf(row))), keys: 1, bytes: 0, row }))
-    .filter((name) => (!type || name.row!.type === type) && (from === undefined || atob(name.name64) > atob(toBase64(unescape(from)))))
-  return { names, keys: names.length, bytes: 0 }
+  return { ...data, warnings }
 }
 
 // A count pauses after so many milliseconds. It reads less from a disk.

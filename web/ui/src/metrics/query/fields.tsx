@@ -44,7 +44,7 @@ interface ListProps<T> {
   onChange(next?: T[]): void
 }
 
-// FieldList has a line of fields for each item. It reports an empty list as none, which an older server also accepts.
+// FieldList has a line of fields for each item. It reports an empty list as none.
 export function FieldList<T>({ name, all = [], fields, onChange }: ListProps<T>) {
   return all.map((item, i) => (
     <div key={i} class="view-fields mapping" role="group" aria-label={`${name} ${i + 1}`}>

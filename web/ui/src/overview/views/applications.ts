@@ -116,7 +116,7 @@ function keyFigures(metrics: Metrics, sources: Source[], service: Service): Save
 }
 
 export function oneApplication(metrics: Metrics): Content {
-  const variables: Variable[] = [{ name: 'job', label: 'job', match: `{${servedMatchers}}` }]
+  const variables: Variable[] = [{ name: 'job', label: 'job', kind: 'label', match: `{${servedMatchers}}` }]
   if (metrics.environments?.length) variables.push(environmentMenu(metrics.environments))
   const sources = sourcesAmong(served, metrics.served)
   if (sources.length === 0) return { refresh: '1m', variables, panels: [] }

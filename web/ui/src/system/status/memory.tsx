@@ -56,7 +56,7 @@ export function Memory() {
               ))}
               {data.kept.map((k) => (
                 <tr key={k.name}>
-                  <td>{holderName(k.name)}</td>
+                  <td>{k.name}</td>
                   <td class="number">{formatNumber(k.bytes, 'bytes')}</td>
                   <td class="timeline" /><td /><td />
                 </tr>

@@ -12,7 +12,7 @@ import '../../shared/operate.css'
 type Selection = { 'match[]': string; start?: number; end?: number }
 interface Counts {
   series: number; samples: number; bytesEstimated: number; minTime: number; maxTime: number; firstSeries: Labels[]
-  diskBytesEstimated?: number; bytesToRewrite?: number; secondsEstimated?: number // a node of 0.5.0 does not tell
+  diskBytesEstimated?: number; bytesToRewrite?: number; secondsEstimated?: number
 }
 // Preview keeps the selection that it counted: a time such as now-1h moves on while one reads.
 interface Preview extends Reply<Counts> { selection: Selection }
