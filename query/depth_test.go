@@ -29,7 +29,6 @@ func TestDeepQueriesAreRefused(t *testing.T) {
 		{"unclosed", strings.Repeat("(", 262000)},
 	} {
 		t.Run(q.name, func(t *testing.T) {
-			began := time.Now()
 			_, err := e.Run(t.Context(), nil, Request{Query: q.text, Start: time.Unix(0, 0)})
 			var invalid *InvalidError
 			if !errors.As(err, &invalid) {
@@ -39,8 +38,8 @@ func TestDeepQueriesAreRefused(t *testing.T) {
 			if !errors.As(err, &invalid) {
 				t.Fatalf("%.200v", err)
 			}
-			if took := time.Since(began); took > 10*time.Second {
-				t.Fatalf("refusing took %v", took)
+			if e.checkText(q.text) == nil {
+				t.Error("it reaches the parser, whose time grows with the square of the depth")
 			}
 		})
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"runtime"
-	"sort"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,10 +16,17 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// TestCancel ends queries in the middle of what they do: they return at once, and
-// leave no goroutine behind.
+// TestCancel ends queries in the middle of what they do: they return at once, and leave no goroutine
+// behind. It counts how often a query looks at its context, so the machine's speed does not matter.
+//
+// The query of four series looks often enough only if it also looks within a row. The query of many
+// series has several workers, all of which have to stop.
 func TestCancel(t *testing.T) {
-	w := wideWorld(100, 2000)
+	t.Run("long rows", func(t *testing.T) { cancelEach(t, wideWorld(4, 2000), nil) })
+	t.Run("many rows", func(t *testing.T) { cancelEach(t, wideWorld(100, 2000), exec.NewSlots(3)) })
+}
+
+func cancelEach(t *testing.T, w *world, slots *exec.Slots) {
 	db := w.load(t)
 	defer func() { _ = db.Close() }()
 	from := Local(db, series.DefaultTenant)
@@ -38,75 +45,59 @@ func TestCancel(t *testing.T) {
 		"absent":         `absent(mad_over_time(memory[4h]))`,
 		"count_values":   `count_values("v", mad_over_time(memory[4h]))`,
 	} {
-		for _, workers := range []int{0, 3} {
-			t.Run(name+" "+strconv.Itoa(workers), func(t *testing.T) {
-				e := New(Options{SamplesMax: -1})
-				e.slots = exec.NewSlots(workers)
-				if workers == 0 {
-					e.slots = nil
-				}
-				before := runtime.NumGoroutine()
-				took := cancelled(t, e, from, Request{Query: text, Start: time.UnixMilli(w.from), End: time.UnixMilli(w.to), Step: 3 * time.Second})
-				if took > cancelMax {
-					t.Errorf("it went on for %s after it was cancelled", took)
-				}
-				for until := time.Now().Add(5 * time.Second); runtime.NumGoroutine() > before; time.Sleep(time.Millisecond) {
-					if time.Now().After(until) {
-						t.Fatalf("%d goroutines, %d before", runtime.NumGoroutine(), before)
-					}
-				}
-			})
-		}
-	}
-}
-
-// cancelMax is how long a query may go on after it was cancelled.
-const cancelMax = 100 * time.Millisecond
-
-// slowness says how many times longer a piece of work takes than it would on a
-// machine that has nothing else to do, and without the race detector.
-func slowness() float64 {
-	const work, best = 1 << 16, 5 * time.Millisecond
-	values := make([]float64, work)
-	for i := range values {
-		values[i] = float64(i * 7919 % work)
-	}
-	began := time.Now()
-	sort.Float64s(values)
-	return max(1, float64(time.Since(began))/float64(best))
-}
-
-// cancelled starts a query, cancels it and returns how long it went on, at best of
-// a few times, on a machine that does nothing else.
-func cancelled(t *testing.T, e *Engine, from Columnar, r Request) (took time.Duration) {
-	const tries = 5
-	for range tries {
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() {
-			result, err := e.Run(ctx, from, r)
-			if err == nil {
-				result.Close()
+		t.Run(name, func(t *testing.T) {
+			e := New(Options{SamplesMax: -1})
+			e.slots = slots
+			before := runtime.NumGoroutine()
+			r := Request{Query: text, Start: time.UnixMilli(w.from), End: time.UnixMilli(w.to), Step: 3 * time.Second}
+			looks, err := runCancelled(t, e, from, r)
+			if !errors.As(err, new(promql.ErrQueryCanceled)) {
+				t.Fatalf("after %d looks at its context it ended with %v, want that it was cancelled", looks, err)
 			}
-			ended <- err
-		}()
-		select {
-		case <-time.After(150 * time.Millisecond):
-		case err := <-ended:
-			t.Fatalf("it ended by itself: %v", err)
-		}
-		at := time.Now()
-		cancel()
-		err := <-ended
-		took = time.Duration(float64(time.Since(at)) / slowness())
-		if !errors.As(err, new(promql.ErrQueryCanceled)) {
-			t.Fatalf("error %v, want that it was cancelled", err)
-		}
-		if took <= cancelMax {
-			break
-		}
+			if late := looks - cancelAtLook; late > lateLooksMax {
+				t.Errorf("it went on for %d looks after it was cancelled", late)
+			}
+			eventually(t, func() bool { return runtime.NumGoroutine() <= before })
+		})
 	}
-	return took
+}
+
+const (
+	cancelAtLook = 24
+	// Each worker and each operator may look once more on its way out.
+	lateLooksMax = 12
+)
+
+// countingContext is cancelled by its own look number cancelAtLook.
+type countingContext struct {
+	context.Context
+	cancel context.CancelFunc
+	looks  atomic.Int64
+}
+
+func (c *countingContext) Err() error {
+	if c.looks.Add(1) >= cancelAtLook {
+		c.cancel()
+	}
+	return c.Context.Err()
+}
+
+// runCancelled evaluates an admitted query. Engine.Run would derive a context whose looks nobody can count.
+func runCancelled(t *testing.T, e *Engine, from Columnar, r Request) (looks int64, _ error) {
+	budget := e.budget(t.Context())
+	query, err := e.build(t.Context(), Limited(from, budget), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer query.Close()
+	running, cancel := context.WithCancel(series.WithBudget(t.Context(), budget))
+	defer cancel()
+	r.admitted = true
+	running, r.running = e.active.begin(running, r, budget)
+	defer e.active.end(r.running)
+	ctx := &countingContext{Context: running, cancel: cancel}
+	_, err = e.execute(ctx, from, r, query, budget)
+	return ctx.looks.Load(), err
 }
 
 // wideWorld is many gauges with many samples, sealed.

@@ -110,7 +110,7 @@ type pair struct {
 func newDuel() *duel {
 	d := &duel{failuresMax: 5, from: func(db *tsdb.DB) Columnar { return Local(db, series.DefaultTenant) }}
 	for i := range 4 {
-		o := Options{DelayedNameRemoval: i&1 != 0, UseStartTimestamps: i&2 != 0, FillModifiers: true, UnquotedUTF8Names: true, Timeout: 20 * time.Second}
+		o := Options{DelayedNameRemoval: i&1 != 0, UseStartTimestamps: i&2 != 0, FillModifiers: true, UnquotedUTF8Names: true, Timeout: 10 * time.Minute}
 		p := &pair{name: fmt.Sprintf("delayed name removal %t, start timestamps %t", o.DelayedNameRemoval, o.UseStartTimestamps)}
 		p.one, p.many = New(o), New(o)
 		p.one.slots, p.many.slots = nil, exec.NewSlots(3)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestLargePatternsAreRefused(t *testing.T) {
@@ -23,12 +22,11 @@ func TestLargePatternsAreRefused(t *testing.T) {
 		{`up{a=~"` + uuids + `x"}`, false},
 		{`up{ip=~"(\\d{1,3}\\.){3}\\d{1,3}", b="{1000}"}`, false},
 	} {
-		began := time.Now()
 		_, err := e.Parse(c.text)
 		_, selectorErr := e.ParseSelectors([]string{"up", c.text})
 		for _, err := range []error{err, selectorErr} {
 			if _, invalid := errors.AsType[*InvalidError](err); invalid != c.refused || !c.refused && err != nil {
-				t.Errorf("%.60s: %v after %s", c.text, err, time.Since(began))
+				t.Errorf("%.60s: %v", c.text, err)
 			}
 		}
 	}

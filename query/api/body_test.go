@@ -80,7 +80,7 @@ func TestBodies(t *testing.T) {
 						t.Errorf("length %q", got.header.Get("Content-Length"))
 					}
 				}
-				for range 100 {
+				for range 6000 {
 					if finished.Load() == 3 {
 						return
 					}

@@ -23,23 +23,30 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/query"
+	"github.com/varve-db/varve/query/watch"
 )
 
-// stuck is storage that does not answer before its context ends. It tells when it
+// stuck is storage that does not answer before its context ends, or release is closed. It tells when it
 // was asked, and when and why it was let go.
 type stuck struct {
-	asked chan struct{}
-	let   chan error
+	asked   chan struct{}
+	let     chan error
+	release chan struct{}
 }
 
-func newStuck() *stuck { return &stuck{asked: make(chan struct{}, 100), let: make(chan error, 100)} }
+func newStuck() *stuck {
+	return &stuck{asked: make(chan struct{}, 100), let: make(chan error, 100), release: make(chan struct{})}
+}
 
 func (s *stuck) Querier(int64, int64) (storage.Querier, error) { return s, nil }
 func (s *stuck) Close() error                                  { return nil }
 
 func (s *stuck) wait(ctx context.Context) error {
 	s.asked <- struct{}{}
-	<-ctx.Done()
+	select {
+	case <-ctx.Done():
+	case <-s.release:
+	}
 	s.let <- context.Cause(ctx)
 	return ctx.Err()
 }
@@ -64,14 +71,14 @@ func TestTimeouts(t *testing.T) {
 	} {
 		a := s.ask(t, "GET", path, nil)
 		a.failed(t, 503, "timeout")
-		if strings.Contains(path, "/query") && a.error != "query timed out in expression evaluation" {
+		// On a slow machine the time may be over before the evaluation begins.
+		if strings.Contains(path, "/query") && !strings.HasPrefix(a.error, "query timed out in ") {
 			t.Errorf("%s: %s", path, a.error)
 		}
 	}
 }
 
-// A client that leaves ends its request within 200 ms. The machine that tests may
-// be busy, so that it must be so once in a few times.
+// A client that leaves ends its request, before the watch of its connection begins and afterwards.
 func TestClientLeaves(t *testing.T) {
 	from := newStuck()
 	s := serve(t, depsOf(from), Options{}, true)
@@ -80,20 +87,13 @@ func TestClientLeaves(t *testing.T) {
 		"/api/v1/labels", "/api/v1/label/job/values", "/api/v1/series?match[]=up", "/federate?match[]=up",
 	} {
 		for _, stay := range []time.Duration{0, 250 * time.Millisecond} {
-			best := time.Hour
-			for try := 0; try < 5 && best > 200*time.Millisecond; try++ {
-				best = min(best, timeToNotice(t, s, from, path, stay))
-			}
-			if best > 200*time.Millisecond {
-				t.Errorf("%s went on for %v", path, best)
-			}
+			askAndLeave(t, s, from, path, stay)
 		}
 	}
 }
 
-// timeToNotice asks, stays for a while and leaves; it returns how long the storage
-// went on afterwards.
-func timeToNotice(t *testing.T, s *server, from *stuck, path string, stay time.Duration) time.Duration {
+// askAndLeave asks, stays for a while and leaves. The storage has to be let go because of that, and not by a timeout.
+func askAndLeave(t *testing.T, s *server, from *stuck, path string, stay time.Duration) {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(s.base, "http://"))
 	if err != nil {
@@ -102,14 +102,10 @@ func timeToNotice(t *testing.T, s *server, from *stuck, path string, stay time.D
 	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path)
 	<-from.asked
 	time.Sleep(stay)
-	left := time.Now()
 	conn.Close()
-	select {
-	case <-from.let:
-	case <-time.After(10 * time.Second):
-		t.Fatalf("%s goes on without its client", path)
+	if cause := <-from.let; !errors.Is(cause, watch.ErrGone) {
+		t.Fatalf("%s went on without its client, until %v", path, cause)
 	}
-	return time.Since(left)
 }
 
 // Requests that a client sends ahead are answered: the watch takes none of them.
@@ -121,17 +117,18 @@ func TestPipelinedRequestsAreAnswered(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	const request = "GET /api/v1/query?query=up&timeout=300ms HTTP/1.1\r\nHost: x\r\n\r\n"
-	fmt.Fprint(conn, request)
+	fmt.Fprint(conn, "GET /api/v1/query?query=up HTTP/1.1\r\nHost: x\r\n\r\n")
 	<-from.asked
-	fmt.Fprint(conn, request) // while the first is being watched
+	fmt.Fprint(conn, "GET /api/v1/query?query=1 HTTP/1.1\r\nHost: x\r\n\r\n")
+	time.Sleep(300 * time.Millisecond) // It only gives a wrong watch the time to take the bytes.
+	close(from.release)
 	reader := bufio.NewReader(conn)
 	for range 2 {
 		response, err := http.ReadResponse(reader, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if body := readAll(t, response); response.StatusCode != 503 {
+		if body := readAll(t, response); response.StatusCode != 200 {
 			t.Errorf("%d %s", response.StatusCode, body)
 		}
 	}
@@ -140,7 +137,7 @@ func TestPipelinedRequestsAreAnswered(t *testing.T) {
 func TestQueueOverflow(t *testing.T) {
 	from := newStuck()
 	deps := depsOf(from)
-	deps.Engine = query.New(query.Options{ConcurrentMax: 1, QueueMax: -1, Timeout: 300 * time.Millisecond})
+	deps.Engine = query.New(query.Options{ConcurrentMax: 1, QueueMax: -1})
 	s := serve(t, deps, Options{}, false)
 	done := make(chan struct{})
 	go func() { defer close(done); s.get(t, "/api/v1/query?query=up") }()
@@ -149,6 +146,7 @@ func TestQueueOverflow(t *testing.T) {
 		a := s.ask(t, "GET", path, nil)
 		a.failed(t, 503, "unavailable")
 	}
+	close(from.release)
 	<-done
 }
 
@@ -410,7 +408,7 @@ varve_query_requests_total{code="400",handler="query"} 1
 # TYPE varve_query_samples_total counter
 varve_query_samples_total 2
 `
-	for range 100 { // the metrics are written after the answer
+	for range 6000 { // the metrics are written after the answer
 		if testutil.GatherAndCompare(registry, strings.NewReader(want), "varve_query_requests_total", "varve_query_samples_total") == nil {
 			break
 		}

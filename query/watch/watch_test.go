@@ -61,7 +61,7 @@ func wantGone(t *testing.T, ctx context.Context) {
 		if !errors.Is(context.Cause(ctx), ErrGone) || !errors.Is(ctx.Err(), context.Canceled) {
 			t.Fatalf("canceled because of %v, %v", context.Cause(ctx), ctx.Err())
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the watch did not notice that the client left")
 	}
 }
@@ -153,7 +153,7 @@ func TestOneWatchSeesEachOfMany(t *testing.T) {
 			}
 			select {
 			case <-o.gone:
-			case <-time.After(5 * time.Second):
+			case <-time.After(time.Minute):
 				t.Fatalf("round %d: nobody noticed that client %d left", round, i)
 			}
 			o.stop()
