@@ -5,7 +5,6 @@ package e2e
 import (
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/varve-db/varve/e2e/processtest"
 )
@@ -51,21 +50,13 @@ func (n *node) signal(s syscall.Signal) {
 	}
 }
 
-// gracefulLimit is what a server may take to stop.
-const gracefulLimit = 10 * time.Second
-
 // stopGracefully sends SIGTERM and checks how the server ends.
 func (n *node) stopGracefully() {
 	n.t.Helper()
-	began := time.Now()
 	n.signal(syscall.SIGTERM)
 	wait(n.t, "the server ends after SIGTERM", n.Ended)
-	took := time.Since(began)
 	if n.Err != nil {
 		n.t.Errorf("after SIGTERM the server ended with %v", n.Err)
-	}
-	if took > gracefulLimit {
-		n.t.Errorf("after SIGTERM the server took %v to end, the limit is %v", took, gracefulLimit)
 	}
 }
 

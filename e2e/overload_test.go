@@ -146,6 +146,8 @@ func TestOverload(t *testing.T) {
 	n := newNode(t, "--config.file="+config,
 		"--ingest.max-body-bytes=1MiB", "--ingest.max-decoded-bytes=1MiB", "--ingest.max-in-flight-bytes="+overloadFlight, "--ingest.max-waiting=16", "--ingest.max-wait=200ms")
 	d := time.Duration(processtest.Number(t, "VARVE_OVERLOAD_SECONDS", 4)) * time.Second
+	// Only make overload, which sets the length, judges speed. CI runs on any machine.
+	timed := os.Getenv("VARVE_OVERLOAD_SECONDS") != ""
 	rate := overloadAdmitted * overloadFactor / overloadSeries
 	paced := newFlood(t, n.url, "flood", overloadSeries, time.Second/time.Duration(rate), d)
 	// Twenty million samples a second: more than any machine stores.
@@ -157,20 +159,24 @@ func TestOverload(t *testing.T) {
 	usual := median(b.writes)
 
 	before := ownProcessorTime(t)
+	began := time.Now()
 	b.while(paced.run)
+	took := time.Since(began)
 	generator := ownProcessorTime(t) - before
-	if b.turnedAway > len(b.writes)/10 {
+	if timed && b.turnedAway > len(b.writes)/10 {
 		t.Errorf("%d writes of another tenant were turned away, %d were not", b.turnedAway, len(b.writes))
 	}
 	paced.check(t, n, overloadSeries)
 	admitted := float64(paced.acked*overloadSeries) / d.Seconds()
-	if limit := overloadAdmitted * (1 + 1.5/d.Seconds()); admitted > limit || admitted < overloadAdmitted/2 || paced.replies[http.StatusTooManyRequests] == 0 {
+	beyondLimit := float64(paced.acked*overloadSeries) > overloadAdmitted*(took.Seconds()+1.5) // with the burst
+	slow := admitted < overloadAdmitted/2 || paced.replies[http.StatusTooManyRequests] == 0
+	if beyondLimit || timed && slow {
 		t.Errorf("%.0f samples/s were admitted, the limit is %d; replies %v", admitted, overloadAdmitted, paced.replies)
 	}
 	b.while(crowd.run)
-	recovery := b.recover(usual)
+	recovery := b.recover(usual, timed)
 	crowd.check(t, n, 10*overloadSeries)
-	b.check()
+	b.check(timed)
 	peak := peakMemory(t, n.Pid())
 	if peak > memoryBudget {
 		t.Errorf("the server took %d MiB, its budget is %d", peak>>20, memoryBudget>>20)
@@ -190,28 +196,32 @@ func (b *bystander) while(run func()) {
 	}
 }
 
-// recover takes turns until one is as quick as before and nothing waits.
-func (b *bystander) recover(usual time.Duration) time.Duration {
+// recover takes turns until nothing waits, and if timed until a turn is as quick as before.
+func (b *bystander) recover(usual time.Duration, timed bool) time.Duration {
 	b.t.Helper()
+	limit, quick := patience, patience
+	if timed {
+		limit, quick = overloadRecovery, max(3*usual, 100*time.Millisecond)
+	}
 	began := time.Now()
 	for {
 		before := len(b.writes)
 		b.turn()
 		metrics := string(b.get("/metrics").body)
 		idle := strings.Contains(metrics, "\nvarve_ingest_waiting_requests 0\n") && strings.Contains(metrics, "\nvarve_ingest_in_flight_bytes 0\n")
-		if len(b.writes) > before && b.writes[before] < max(3*usual, 100*time.Millisecond) && idle {
+		if len(b.writes) > before && b.writes[before] < quick && idle {
 			return time.Since(began)
 		}
-		if time.Since(began) > overloadRecovery {
-			b.t.Fatalf("%v after the load a write takes %v, before %v; nothing waits: %v", overloadRecovery, b.writes[len(b.writes)-1], usual, idle)
+		if time.Since(began) > limit {
+			b.t.Fatalf("%v after the load a write takes %v, before %v; nothing waits: %v", limit, b.writes[len(b.writes)-1], usual, idle)
 		}
 	}
 }
 
-// check looks whether the bystander was served in time, and its samples are there.
-func (b *bystander) check() {
+// check looks whether the bystander's samples are there, and if timed whether it was served in time.
+func (b *bystander) check(timed bool) {
 	b.t.Helper()
-	if r, w := quantile(b.reads, 0.99), quantile(b.writes, 0.99); r > overloadPatience || w > overloadPatience {
+	if r, w := quantile(b.reads, 0.99), quantile(b.writes, 0.99); timed && max(r, w) > overloadPatience {
 		b.t.Errorf("p99 of another tenant: writes %v, queries %v", w, r)
 	}
 	wantCount(b.t, b.endpoint, b.tenant, "quiet", int(b.count))

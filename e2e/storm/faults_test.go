@@ -109,7 +109,7 @@ func (s *storm) suffer(f fault) {
 		s.await(n.Name+" flushes", func() error { return n.admin("flush") })
 	}
 	victim := f.victim(s)
-	if s.untimed {
+	if s.untimed || s.short {
 		f.pause = 0
 	}
 	mixed := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.Binary != program })

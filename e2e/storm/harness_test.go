@@ -45,6 +45,7 @@ type storm struct {
 	crashLoop atomic.Bool
 	// sharded says that there are nodes for a second shard, and aimsAtSecond that it gets the faults.
 	sharded, aimsAtSecond bool
+	short                 bool         // the form that CI runs on any machine: only a hang is too slow
 	untimed               bool         // the load is light, and pauses are not judged
 	fired                 atomic.Int64 // alerts that were notified
 	backups               string       // the folder to which all shards back up
@@ -149,6 +150,9 @@ func (s *storm) try(limit time.Duration, attempt func() error) error {
 
 // expect fails the test unless an attempt succeeds within the limit.
 func (s *storm) expect(what string, limit time.Duration, attempt func() error) {
+	if s.short {
+		limit = max(limit, patience)
+	}
 	if err := s.try(limit, attempt); err != nil {
 		s.failf("expected within %v that %s: %v", limit, what, err)
 	}

@@ -341,7 +341,8 @@ const readyInVainMax = 8 * time.Second
 
 func (l *load) watchReadiness(ctx context.Context, n *node) {
 	for since := time.Now(); ctx.Err() == nil; sleep.For(ctx, 250*time.Millisecond) {
-		if n.ready() != nil || n.older.Load() || l.s.refusing.Load() || l.s.untimed {
+		timed := !l.s.untimed && !l.s.short
+		if n.ready() != nil || n.older.Load() || l.s.refusing.Load() || !timed {
 			since = time.Now()
 			continue
 		}

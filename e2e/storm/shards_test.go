@@ -30,6 +30,7 @@ func TestShards(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
 	spares := s.addSpares()
+	s.short = length == 0
 	s.untimed = length == 0 || os.Getenv("VARVE_STORM_LIGHT") != ""
 	chosen := s.chooseFaults(length > 0)
 	older := os.Getenv("VARVE_OLDER")

@@ -18,6 +18,7 @@ import (
 func TestStorm(t *testing.T) {
 	length, seed := lengthAndSeed(t)
 	s := newStorm(t, seed)
+	s.short = length == 0
 	s.untimed = os.Getenv("VARVE_STORM_LIGHT") != ""
 	open := append(slices.Clone(doors), redisHashDoor, mongoBankDoor, mongoStagesDoor, sitesDoor) // Older programs lack what they use.
 	if length > 0 {
