@@ -23,28 +23,25 @@ const (
 	// mixtureAgeMax is how long a report lasts. A sender that exports once a minute renews it every three minutes.
 	mixtureAgeMax = 10 * time.Minute
 
-	mixedJobsMax       = 10 // of a tenant
-	mixedAttributesMax = 12 // of a job
-	mixedNameRunesMax  = 200
+	mixedJobsMax      = 10 // of a tenant
+	mixedNameRunesMax = 200
 
 	mixturesPage = "docs/metrics/OPENTELEMETRY.md#mixed-resources"
 )
 
 // mixtures keeps the recent mixtures of each tenant, one for each job.
 type mixtures struct {
-	now       func() time.Time
-	separates func() bool // whether otlp.separate-resources is on
+	now func() time.Time
 
 	mu       sync.Mutex
 	byTenant map[string][]mixedJob
 }
 
-// mixedJob has the first metric of a job, and all its attributes and remedies. So its alert keeps its labels.
+// mixedJob has the first metric of a job, and all its remedies.
 type mixedJob struct {
-	job, metric          string
-	attributes, remedies []string
-	seen                 time.Time
-	separated            bool // The setting was on then.
+	job, metric string
+	remedies    []string
+	seen        time.Time
 }
 
 // mixtureFinder returns the function that hears of a request's mixed series. The reply names the first one.
@@ -56,24 +53,21 @@ func (h *Handler) mixtureFinder(ctx *fasthttp.RequestCtx, a *account) func(serie
 		tenant := h.TenantName(ctx)
 		h.mixtures.note(tenant, m)
 		if m.Counter {
-			h.SeveralWriters(tenant, writers.Sighting{Metric: m.Metric, Job: m.Job, Attributes: m.Attributes, At: m.At})
+			h.SeveralWriters(tenant, writers.Sighting{Metric: m.Metric, Job: m.Job, At: m.At})
 		}
 		if a.mixture == "" {
 			a.mixture = fmt.Sprintf("%s, and these samples cannot be separated later. %s. See %s",
-				describeMixture(m.Metric, m.Job, m.Attributes), m.Remedy, mixturesPage)
+				describeMixture(m.Metric, m.Job), m.Remedy, mixturesPage)
 		}
 	}
 }
 
-func describeMixture(metric, job string, attributes []string) string {
+func describeMixture(metric, job string) string {
 	text := fmt.Sprintf("%.*s", mixedNameRunesMax, metric)
 	if job != "" {
 		text += fmt.Sprintf("{job=%.*q}", mixedNameRunesMax, job)
 	}
-	if len(attributes) == 0 {
-		return text + " gets samples from several sources"
-	}
-	return text + " gets samples from several resources, which differ in " + strings.Join(attributes, ", ")
+	return text + " gets samples from several sources"
 }
 
 func (x *mixtures) note(tenant string, m otlp.Mixture) {
@@ -92,28 +86,15 @@ func (x *mixtures) note(tenant string, m otlp.Mixture) {
 		x.byTenant[strings.Clone(tenant)] = jobs
 	}
 	known := &jobs[i]
-	known.seen, known.separated = x.now(), x.separates()
-	known.attributes = withNames(known.attributes, m.Attributes...)
-	known.remedies = withNames(known.remedies, m.Remedy)
-}
-
-// withNames adds names to a sorted list while it has room.
-func withNames(list []string, names ...string) []string {
-	for _, name := range names {
-		at, found := slices.BinarySearch(list, name)
-		if !found && len(list) < mixedAttributesMax {
-			list = slices.Insert(list, at, name)
-		}
+	known.seen = x.now()
+	if !slices.Contains(known.remedies, m.Remedy) {
+		known.remedies = append(known.remedies, m.Remedy)
 	}
-	return list
 }
 
 func (x *mixtures) expireLocked(tenant string) {
-	now, separates := x.now(), x.separates()
-	jobs := slices.DeleteFunc(x.byTenant[tenant], func(j mixedJob) bool {
-		followedAdvice := separates && !j.separated // What is still mixed gets a new report, with other advice.
-		return followedAdvice || now.Sub(j.seen) > mixtureAgeMax
-	})
+	now := x.now()
+	jobs := slices.DeleteFunc(x.byTenant[tenant], func(j mixedJob) bool { return now.Sub(j.seen) > mixtureAgeMax })
 	if len(jobs) == 0 {
 		delete(x.byTenant, tenant)
 		return
@@ -135,16 +116,14 @@ func (x *mixtures) each(visit func(tenant string, jobs []mixedJob)) {
 
 func (x *mixtures) register(o *Options) {
 	x.now, x.byTenant = o.Now, map[string][]mixedJob{}
-	x.separates = func() bool { return o.OTLP.Current != nil && o.OTLP.Current().SeparateResources }
 	// The prefix varve_tenant_ keeps these names in the tenant's regions. A scrape would rename a label job.
 	with := metric.In(o.Registerer, "varve_tenant_")
 	mixed := with.Declare("mixed_resources",
-		"1 for 10 minutes after several OpenTelemetry resources have written one series. The attributes differ between them.",
-		"tenant", "sender_job", "attributes")
+		"1 for 10 minutes after several OpenTelemetry resources have written one series.", "tenant", "sender_job")
 	with.Collect(func(to metric.Scrape) {
 		x.each(func(tenant string, jobs []mixedJob) {
 			for _, j := range jobs {
-				mixed(to, 1, tenant, j.job, strings.Join(j.attributes, ", "))
+				mixed(to, 1, tenant, j.job)
 			}
 		})
 	})
@@ -159,11 +138,12 @@ func (h *Handler) Findings() (all []health.Finding) {
 		}
 		var remedies []string
 		for _, j := range jobs {
-			found.Details = append(found.Details, health.Detail{Text: describeMixture(j.metric, j.job, j.attributes) + "."})
-			remedies = withNames(remedies, j.remedies...)
+			found.Details = append(found.Details, health.Detail{Text: describeMixture(j.metric, j.job) + "."})
+			remedies = append(remedies, j.remedies...)
 		}
+		slices.Sort(remedies)
 		slices.SortFunc(found.Details, func(x, y health.Detail) int { return cmp.Compare(x.Text, y.Text) })
-		found.Advice = strings.Join(remedies, ". ") + ". See " + mixturesPage
+		found.Advice = strings.Join(slices.Compact(remedies), ". ") + ". See " + mixturesPage
 		all = append(all, found)
 	})
 	return all

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/series"
 )
 
@@ -20,8 +19,7 @@ func twoHosts(job string) []byte {
 
 func TestTheReportOfMixturesIsBoundedAndEnds(t *testing.T) {
 	now := time.Unix(1700000000, 0)
-	translation := new(otlp.Options)
-	d := open(t, true, Options{Now: func() time.Time { return now }, OTLP: otlp.Options{Current: func() *otlp.Options { return translation }}})
+	d := open(t, true, Options{Now: func() time.Time { return now }})
 	d.handler.Stores = func(ls series.Labels) bool { return string(ls.Get("job")) != "dropped" }
 	send := func(job string) string {
 		resp := d.ask(t, "POST", "/api/v1/otlp/v1/metrics", twoHosts(job), "Content-Type", jsonType)
@@ -35,7 +33,7 @@ func TestTheReportOfMixturesIsBoundedAndEnds(t *testing.T) {
 	}
 	for job := range 3 * mixedJobsMax {
 		reply := send(fmt.Sprint(job))
-		for _, want := range []string{`"rejectedDataPoints":"0"`, "differ in host.name,", "Set otlp.separate-resources."} {
+		for _, want := range []string{`"rejectedDataPoints":"0"`, "from several sources", "Set otlp.separate-resources."} {
 			if !strings.Contains(reply, want) {
 				t.Fatalf("the reply %s lacks %s", reply, want)
 			}
@@ -47,10 +45,5 @@ func TestTheReportOfMixturesIsBoundedAndEnds(t *testing.T) {
 	now = now.Add(mixtureAgeMax + time.Second)
 	if all := d.handler.Findings(); len(all)+len(d.handler.mixtures.byTenant) > 0 {
 		t.Errorf("later: %+v", all)
-	}
-	send("again")
-	translation = &otlp.Options{SeparateResources: true}
-	if all := d.handler.Findings(); len(all) > 0 {
-		t.Errorf("with the setting: %+v", all)
 	}
 }

@@ -56,6 +56,10 @@ type Options struct {
 	// OTLP says how OpenTelemetry's metrics become series; LabelRules and
 	// BatchBytesMax hold for them, too.
 	OTLP otlp.Options
+	// AddsDeltas reports whether this node adds up OTLP's deltas at present; default: it does. Otherwise RelayDeltas
+	// has the node that does serve a request with deltas. It calls here if that is this node after all.
+	AddsDeltas  func() bool
+	RelayDeltas func(ctx *fasthttp.RequestCtx, here fasthttp.RequestHandler)
 
 	Logger     *slog.Logger          // default: none
 	Registerer prometheus.Registerer // default: metrics are kept and not exposed
@@ -106,6 +110,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Recognize == nil {
 		o.Recognize = func(*fasthttp.RequestCtx) series.Known { return nil }
+	}
+	if o.AddsDeltas == nil {
+		o.AddsDeltas = func() bool { return true }
 	}
 	o.LabelRules = o.LabelRules.WithDefaults()
 	if o.Logger == nil {

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -112,14 +113,9 @@ func writersFinding(tenant string, jobs []writers.Sighting) health.Finding {
 	found := health.Finding{
 		Part: "writes", Kind: "false-resets", Severity: health.Warning, Tenant: tenant,
 		Text: "Several processes write the same series, so rates are wrong.",
+		Advice: "Give each OpenTelemetry process its own service.instance.id. For the workers of one server, send deltas. " +
+			"See docs/metrics/OPENTELEMETRY.md#mixed-resources",
 	}
-	// The setting cannot separate equal resources, such as those of forked workers.
-	alternative := ". For the workers of one server, send deltas and set otlp.convert-deltas"
-	if slices.ContainsFunc(jobs, func(s writers.Sighting) bool { return len(s.Attributes) > 0 }) {
-		alternative = ", or set otlp.separate-resources"
-	}
-	found.Advice = "Give each OpenTelemetry process its own service.instance.id" + alternative +
-		". See docs/metrics/OPENTELEMETRY.md#mixed-resources"
 	for _, s := range jobs {
 		if s.Job != "" || len(jobs) == 1 { // The executor knows no job, and mostly repeats another entry.
 			found.Details = append(found.Details, health.Detail{Text: describeWriters(s) + "."})
@@ -127,4 +123,12 @@ func writersFinding(tenant string, jobs []writers.Sighting) health.Finding {
 	}
 	slices.SortFunc(found.Details, func(x, y health.Detail) int { return cmp.Compare(x.Text, y.Text) })
 	return found
+}
+
+func describeWriters(s writers.Sighting) string {
+	text := s.Metric
+	if s.Job != "" {
+		text += fmt.Sprintf("{job=%q}", s.Job)
+	}
+	return text + " has several senders"
 }

@@ -28,8 +28,8 @@ const (
 	offerSpanMax      = 24 * time.Hour
 )
 
-// explainZeros adds an info to a result that is empty or zero, if rate or increase have missed a first increment,
-// if they have read deltas, or if its windows are too short for the samples. It also answers r.CheckDeltas.
+// explainZeros adds an info to a result that is empty or zero, if rate or increase have read native deltas,
+// or if its windows are too short for the samples. It also answers r.CheckDeltas.
 func (e *Engine) explainZeros(ctx context.Context, from storage.Queryable, r Request, result *Result) {
 	if r.CheckDeltas {
 		if expr, err := e.parse(r.Query); err == nil {
@@ -49,14 +49,7 @@ func (e *Engine) explainZeros(ctx context.Context, from storage.Queryable, r Req
 	budget.memory = result.Budget.memory
 	ctx = series.WithBudget(ctx, budget)
 	for _, s := range e.counterSelections(r) {
-		metric, young := uncounted(ctx, Limited(from, budget), s)
-		if young && r.explainDeltas(ctx, from, s, result) {
-			return
-		}
-		if metric != "" {
-			result.Warnings = annotations.New().Merge(result.Warnings) // The cache may share them.
-			result.Warnings.Add(fmt.Errorf("%w: a series of %q began within the range, and rate and increase do not count its first value: "+
-				"set query.use-start-timestamps, or send the header X-Prometheus-Use-Start-Timestamps: true", annotations.PromQLInfo, metric))
+		if startsLately(ctx, Limited(from, budget), s) && r.explainDeltas(ctx, from, s, result) {
 			return
 		}
 	}
@@ -120,30 +113,26 @@ func (e *Engine) counterSelections(r Request) (all []gap.Selection) {
 	return all[:min(len(all), offerSelectorsMax)]
 }
 
-// uncounted returns the metric of a series that began within s with a value above zero. An error only ends the search.
-// young means that a series began within s or shortly before, as deltas always do.
-func uncounted(ctx context.Context, from storage.Queryable, s gap.Selection) (metric string, young bool) {
+// startsLately reports whether a series began within s or shortly before, as deltas always do. An error only ends the search.
+func startsLately(ctx context.Context, from storage.Queryable, s gap.Selection) bool {
 	s.Min = max(s.Min, s.Max-offerSpanMax.Milliseconds())
 	q, err := from.Querier(s.Min, s.Max)
 	if err != nil {
-		return "", false
+		return false
 	}
 	defer func() { _ = q.Close() }() // It has only read.
 	set := q.Select(ctx, false, &storage.SelectHints{Start: s.Min, End: s.Max, Limit: offerSeriesMax}, s.Matchers...)
 	var it chunkenc.Iterator
 	for seen, plain := 0, 0; seen < offerSeriesMax && plain < offerPlainMax && set.Next(); seen++ {
 		it = set.At().Iterator(it)
-		kind := it.Seek(s.Min)
-		if kind == chunkenc.ValNone {
+		if it.Seek(s.Min) == chunkenc.ValNone {
 			continue
 		}
-		start := it.AtST()
-		young = young || start != 0 && start > s.Min-deltaMargin.Milliseconds()
-		if start == 0 {
+		if start := it.AtST(); start == 0 {
 			plain++
-		} else if amount(it, kind) > 0 && start > s.Min && start < it.AtT() {
-			return strings.Clone(set.At().Labels().Get(series.MetricName)), true
+		} else if start > s.Min-deltaMargin.Milliseconds() {
+			return true
 		}
 	}
-	return "", young
+	return false
 }

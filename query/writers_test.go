@@ -32,8 +32,6 @@ func replicasWorld(t *testing.T, jobs map[string]func(k int64) int64) *longWorld
 			batch.AddSample(at, starts[pid], float64(v))
 			batch.AddSeries(labels.FromStrings("__name__", "latency", "job", job))
 			batch.AddHistogram(series.Histogram{Timestamp: at, Start: starts[pid], Int: &histogram.Histogram{Count: v, ZeroCount: v}})
-			batch.AddSeries(labels.FromStrings("__name__", "target_info", "job", job, "host_name", "h", "process_pid", fmt.Sprint(pid)))
-			batch.AddSample(at, 0, 1)
 		}
 	}
 	w.must(w.db.Append(t.Context(), 0, &batch))
@@ -56,7 +54,7 @@ func TestSeveralWritersWarnOnEachPath(t *testing.T) {
 			result, err := engine.Run(t.Context(), Local(w.db, 0), r)
 			w.must(nil, err)
 			got, want := fmt.Sprint(result.Warnings.AsErrors()), job == "two" || job == "three"
-			for _, text := range []string{"service.instance.id", job + `"} has several senders`, "differ in process_pid"} {
+			for _, text := range []string{"service.instance.id", "several senders write"} {
 				if strings.Contains(got, text) != want {
 					t.Errorf("%s, step %v: %q in %s", r.Query, r.Step, text, got)
 				}
@@ -75,15 +73,6 @@ func TestSeveralWritersWarnOnEachPath(t *testing.T) {
 			check(job, "increase(orders_total%s[4d])", Request{Start: start.Add(48 * time.Hour)})
 		}
 		w.must(w.db.Seal(t.Context()))
-	}
-}
-
-func TestTheAdviceForEqualResourcesNamesDeltas(t *testing.T) {
-	for setting, attributes := range map[string][]string{"otlp.convert-deltas": nil, "otlp.separate-resources": {"host_name"}} {
-		advice := writersFinding("a", []writers.Sighting{{Metric: "m", Job: "a", Attributes: attributes}}).Advice
-		if !strings.Contains(advice, setting) || strings.Count(advice, "otlp.") != 1 {
-			t.Errorf("with the differing attributes %q: %s", attributes, advice)
-		}
 	}
 }
 

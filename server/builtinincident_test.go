@@ -74,9 +74,10 @@ func TestApplicationsReadsNativeDeltas(t *testing.T) {
 	good.deltas, bad.deltas, bad.slow = true, true, true
 	v.export(good, bad)
 	p95 := map[string]float64{"a": 0.94}
-	v.wantAbout(servicesTable+": Error rate", "", "job", map[string]float64{"a": 4.0 / 9})
-	v.wantAbout(servicesTable+": Requests", "", "job", map[string]float64{"a": 1.8})
-	v.wantAbout(servicesTable+": p95", "", "job", p95)
+	const list = "all deltas: Services in the last 5 minutes of the range, worst first"
+	v.wantAbout(list+": Error rate", "", "job", map[string]float64{"a": 4.0 / 9})
+	v.wantAbout(list+": Requests", "", "job", map[string]float64{"a": 1.8})
+	v.wantAbout(list+": p95", "", "job", p95)
 	v.wantAbout("deltas: Duration, p95: p95", "a", "job", p95)
 	v.wantAbout("deltas: Error rate: errors", "a", "job", map[string]float64{"a": 4.0 / 9})
 	v.wantAbout("deltas: Errors by status: Errors", "a", "status", map[string]float64{"500": 240})

@@ -33,21 +33,31 @@ const (
 	daysAgo     = 3 * 24 * 60
 )
 
+// export sends a request for each minute, the oldest first.
 func (v builtInViews) export(all ...exportedSeries) {
 	v.t.Helper()
-	metrics := pmetric.NewMetrics()
-	for _, s := range all {
-		resource := metrics.ResourceMetrics().AppendEmpty()
-		resource.Resource().Attributes().PutStr("service.name", s.service)
-		metric := resource.ScopeMetrics().AppendEmpty().Metrics().AppendEmpty()
-		metric.SetName(s.metric)
-		s.addPoints(metric)
+	oldest := slices.MaxFunc(all, func(a, b exportedSeries) int { return a.first - b.first })
+	for minute := oldest.first; minute >= 0; minute-- {
+		metrics := pmetric.NewMetrics()
+		for _, s := range all {
+			if minute > s.first || minute < s.last {
+				continue
+			}
+			resource := metrics.ResourceMetrics().AppendEmpty()
+			resource.Resource().Attributes().PutStr("service.name", s.service)
+			resource.Resource().Attributes().PutStr("telemetry.sdk.name", "opentelemetry")
+			metric := resource.ScopeMetrics().AppendEmpty().Metrics().AppendEmpty()
+			metric.SetName(s.metric)
+			s.atFirst += s.perMinute * (s.first - minute)
+			s.first, s.last = minute, minute
+			s.addPoints(metric)
+		}
+		body, err := new(pmetric.ProtoMarshaler).MarshalMetrics(metrics)
+		if err != nil {
+			v.t.Fatal(err)
+		}
+		recorded.Send(v.t, v.node.url(""), []recorded.Request{{Body: body}})
 	}
-	body, err := new(pmetric.ProtoMarshaler).MarshalMetrics(metrics)
-	if err != nil {
-		v.t.Fatal(err)
-	}
-	recorded.Send(v.t, v.node.url(""), []recorded.Request{{Body: body}})
 }
 
 // addPoints puts all requests into one bucket, which ends at 1 second if they are slow, and else at a quarter.
@@ -132,16 +142,13 @@ func TestApplicationsCountsFirstErrorsAndNoOldRequests(t *testing.T) {
 		want[service] = [2]float64{1201, 1}
 	}
 	v.export(
-		// It sends nothing until its first request.
-		exportedSeries{service: "idle", metric: currentHTTP, attributes: failed, started: 40, first: 10, atFirst: 3},
 		exportedSeries{service: "ended", metric: currentHTTP, exponential: true, attributes: failed, started: 31, first: 30, last: 30, atFirst: 3},
 		exportedSeries{service: "restarted", metric: currentHTTP, attributes: failed, started: 31, first: 30, last: 20, atFirst: 3},
 		exportedSeries{service: "restarted", metric: currentHTTP, attributes: failed, started: 19, first: 18, atFirst: 4},
-		// A setting gives its series another label.
+		// A Collector gives its series another label.
 		exportedSeries{service: "relabeled", metric: currentHTTP, attributes: ok, started: daysAgo, first: 20, last: 11, atFirst: 1e6, perMinute: 60},
 		exportedSeries{service: "relabeled", metric: currentHTTP, attributes: ok + " host=a", started: daysAgo, first: 10, atFirst: 2e6, perMinute: 60},
 	)
-	want["idle"] = [2]float64{3, 3}
 	want["ended"] = [2]float64{3, 3}
 	want["restarted"] = [2]float64{7, 7}
 	want["relabeled"] = [2]float64{19 * 60, 0}

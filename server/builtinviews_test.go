@@ -29,7 +29,7 @@ type builtInViews struct {
 func startWithViews(t *testing.T, separate bool) builtInViews {
 	t.Helper()
 	node := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
-		c.OTLP.SeparateResources = separate
+		c.OTLP.SeparateAuto = separate
 		c.OTLP.NativeDeltas = true
 	})
 	return builtInViews{t: t, node: node, queries: readViewQueries(t, "builtin.json.gz")}

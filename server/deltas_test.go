@@ -40,7 +40,7 @@ func TestNativeDeltasAreReadAsDeltas(t *testing.T) {
 			}
 		}
 		got := n.query(`increase(orders_total{session="one"}[5m])`, time.Now()).body
-		if !strings.Contains(got, "use sum_over_time") || strings.Contains(got, "use-start-timestamps") {
+		if !strings.Contains(got, "use sum_over_time") {
 			t.Errorf("an increase of zero: %s", got)
 		}
 		changes := func(text string) answer {
@@ -55,21 +55,17 @@ func TestNativeDeltasAreReadAsDeltas(t *testing.T) {
 	}
 }
 
-func TestOnlyZerosCountTheFirstConvertedHistogram(t *testing.T) {
-	for zeros, missed := range map[bool]int{true: 0, false: 10} {
+func TestTheFirstConvertedDeltaCountsOnce(t *testing.T) {
+	for _, change := range []func(*config.Config){
+		func(*config.Config) {},
+		func(c *config.Config) { c.Ingest.StartZeros = true },
+		func(c *config.Config) { c.Query.UseStartTimestamps = true },
+	} {
 		base := time.Now().Add(-10 * time.Minute)
-		n := startToday(t, t.TempDir(), func(c *config.Config) {
-			c.OTLP.ConvertDeltas = true
-			c.Ingest.StartZeros = zeros
-			c.Query.UseStartTimestamps = !zeros
-		})
+		n := startToday(t, t.TempDir(), change)
 		for i := 1; i <= 3; i++ {
-			orders{"a", true, 60*i - 60, 60 * i, 10}.send(n, base).want(t, "a delta", 200, "{}")
-			for text, total := range map[string]int{
-				"increase(orders_total[1h] anchored)": 10 * i, "histogram_count(increase(price[1h] anchored))": 10*i - missed,
-			} {
-				n.query(text, time.Now()).want(t, text, 200, fmt.Sprintf(`,"%d"]`, total))
-			}
+			orders{"a", true, 120*i - 60, 120 * i, 10}.send(n, base).want(t, "a delta", 200, "{}")
+			wantOrders(n, "increase(%s[1h] anchored)", fmt.Sprint(10*i))
 		}
 		n.stop()
 	}

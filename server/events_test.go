@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -50,8 +49,8 @@ func wantOrders(n *testNode, query, value string) {
 	}
 }
 
-func TestShortLivedCountersAddUp(t *testing.T) {
-	const total, offer = "sum(increase(%s[1h]))", "query.use-start-timestamps"
+func TestStartTimestampsCountShortLivedCounters(t *testing.T) {
+	const total = "sum(increase(%s[1h]))"
 	folder, base := t.TempDir(), time.Now().Add(-10*time.Minute)
 	n := startToday(t, folder, func(*config.Config) {})
 	for i := range 10 {
@@ -59,18 +58,6 @@ func TestShortLivedCountersAddUp(t *testing.T) {
 	}
 	for at := range 2 {
 		orders{session: "old", start: -7200, at: at, count: 5}.send(n, base).want(t, "an idle process", 200, "{}")
-	}
-	for text, want := range map[string]bool{
-		"sum(increase(orders_total[1h]))": true, `rate(price{session="1"}[1h])`: true,
-		`increase(orders_total{session="old"}[1h])`: false, "orders_total > 5": false, "increase(orders_total[1h]) + 1": false,
-	} {
-		if got := n.query(text, time.Now()).body; strings.Contains(got, offer) != want || strings.Contains(got, "warnings") {
-			t.Errorf("%s: %s", text, got)
-		}
-	}
-	got := n.do("GET", "/api/v1/query?query="+url.QueryEscape("increase(orders_total[1h])"), "", "X-Prometheus-Use-Start-Timestamps", "false")
-	if strings.Contains(got.body, offer) {
-		t.Errorf("the client has decided: %s", got.body)
 	}
 	n.stop()
 
@@ -97,8 +84,6 @@ func TestDeltasAddUpThroughRelabellingAndRestarts(t *testing.T) {
 			n := startToday(t, folder, func(c *config.Config) {
 				c.Scrape.Relabel = rules
 				c.OTLP.NativeDeltas = native
-				c.OTLP.ConvertDeltas = !native
-				c.Ingest.StartZeros = !native
 			})
 			for _, o := range run {
 				o.delta = true

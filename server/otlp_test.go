@@ -2,31 +2,35 @@ package server
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
-	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/server/config"
 )
 
 func TestOTLPOptions(t *testing.T) {
-	n := &Node{}
 	for _, c := range []struct {
-		config  config.OTLP
-		promote []string
-		all     bool
-		deltas  bool
+		flags                            string
+		asPrometheus                     bool
+		promote                          []string
+		all, separates, commands, deltas bool
 	}{
-		{config.OTLP{}, nil, false, false},
-		{config.OTLP{Promote: "service.version, k8s.pod.name,"}, []string{"service.version", "k8s.pod.name"}, false, false},
-		{config.OTLP{Promote: "*", ConvertDeltas: true}, nil, true, true},
+		{separates: true, deltas: true},
+		{flags: "--otlp.promote-resource-attributes=service.version,k8s.pod.name,", promote: []string{"service.version", "k8s.pod.name"}, deltas: true},
+		{flags: "--otlp.promote-resource-attributes=a --otlp.separate-resources", promote: []string{"a"}, separates: true, deltas: true},
+		{flags: "--otlp.promote-resource-attributes=* --otlp.native-deltas", all: true, deltas: true},
+		{flags: "--otlp.separate-resources=false --otlp.convert-deltas=false"},
+		{asPrometheus: true, commands: true},
+		{asPrometheus: true, flags: "--otlp.separate-resources --otlp.convert-deltas", separates: true, deltas: true},
 	} {
-		o := otlpTranslation(&config.Config{OTLP: c.config})
-		if !slices.Equal(o.Promote, c.promote) || o.PromoteAll != c.all || c.config.AcceptsDeltas() != c.deltas {
-			t.Errorf("%+v: %+v", c.config, o)
+		all, err := config.Load(config.Sources{Args: strings.Fields(c.flags)})
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	c := config.Defaults()
-	if otlp.NewDecoder(otlpOptions(n, nil)) == nil || c.OTLP.Strategy != "UnderscoreEscapingWithSuffixes" {
-		t.Errorf("defaults %+v", c.OTLP)
+		o := otlpTranslation(&all, c.asPrometheus)
+		got := [...]bool{o.PromoteAll, o.SeparateResources, o.KeepCommandLines, all.OTLP.AcceptsDeltas(c.asPrometheus)}
+		if !slices.Equal(o.Promote, c.promote) || got != [...]bool{c.all, c.separates, c.commands, c.deltas} {
+			t.Errorf("%+v: got %v and %v", c, o.Promote, got)
+		}
 	}
 }

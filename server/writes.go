@@ -9,7 +9,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest"
-	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/ingest/relabel"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/ingest/scrape"
@@ -37,7 +36,9 @@ func newWriting(b *base, stored *sampleReads, keeper *gaps.Keeper) *writing {
 	relabeler := newRelabeler(b, to, stored)
 	scraper := newScraper(b, relabeler, to, stored)
 	pairs := newPairing(b, to, relabeler, stored, keeper)
-	handler := ingest.New(pairs.appender, ingestOptions(b, pairs, newDeltas(b, relabeler, stored, pairs.appender.clock)))
+	options := ingestOptions(b, pairs)
+	acceptOTLP(&options, b, relabeler, stored, pairs.appender.clock)
+	handler := ingest.New(pairs.appender, options)
 	handler.ChangedBy = b.labelChangedBy
 	handler.TenantName = func(ctx *fasthttp.RequestCtx) string { return front.ForwardedCaller(ctx).Tenant }
 	handler.Stores = func(ls series.Labels) bool {
@@ -51,13 +52,13 @@ func newWriting(b *base, stored *sampleReads, keeper *gaps.Keeper) *writing {
 	return &writing{to, relabeler, scraper, pairs, handler}
 }
 
-func ingestOptions(b *base, pairs pairing, deltas *otlp.Deltas) ingest.Options {
+func ingestOptions(b *base, pairs pairing) ingest.Options {
 	n := b.node
 	c := b.config
 	o := ingest.Options{
 		BodyBytesMax: int(c.Ingest.BodyBytesMax), DecodedBytesMax: int(c.Ingest.DecodedBytesMax), LineBytesMax: int(c.Ingest.LineBytesMax),
 		WaitingMax: c.Ingest.WaitingMax, WaitMax: c.Ingest.WaitMax, RetryAfter: front.RetryAfter,
-		Memory: b.memory, LabelRules: labelRules(c), OTLP: otlpOptions(n, deltas),
+		Memory: b.memory, LabelRules: labelRules(c),
 		Logger: n.log, Registerer: n.registry, Now: n.options.Now, Tenant: n.access.Writer, Recognize: recognition(b),
 		Forward: pairs.take, Node: ingest.NodeMemory{Bytes: int64(n.resources.Memory), Pool: n.resources.Pool},
 	}

@@ -36,6 +36,7 @@ func TestShortRunsOfTheSDKAddUp(t *testing.T) {
 		flag, total string
 		deltas      bool
 	}{
+		{"--log.level=info", "sum(increase(orders_total[1h] anchored))", false}, // no setting
 		{"--query.use-start-timestamps", "sum(increase(orders_total[1h]))", false},
 		{"--ingest.start-timestamp-zeros", "sum(increase(orders_total[1h] anchored))", false},
 		{"--otlp.native-deltas", "sum_over_time(orders_total[1h] offset -1m)", true},

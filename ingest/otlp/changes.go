@@ -7,7 +7,7 @@ import (
 	"github.com/varve-db/varve/internal/readable"
 )
 
-// changes are what a request has lost although nothing was refused. Prometheus loses the same.
+// changes are what a request has lost although nothing was refused.
 type changes struct {
 	bareExemplars  int    // stored without their attributes
 	bareExample    string // the series of the first
@@ -16,6 +16,7 @@ type changes struct {
 	buckets        bool // A histogram's counts do not fit its bounds.
 	// presumedRetries are native deltas that are like a stored sample whose sender is forgotten.
 	presumedRetries int
+	unreadZeros     error // why new series got no zeros
 }
 
 // Warning says what the request that was decoded last has lost although nothing was refused for it, or is empty.
@@ -38,6 +39,9 @@ func (d *Decoder) Warning() string {
 	if c.presumedRetries > 0 {
 		all = append(all, "the server took "+readable.Plural(c.presumedRetries, "delta")+" for a retry, because it has stored the same "+
 			"times and value and does not remember the sender: if senders share the series, give each its own service.instance.id")
+	}
+	if c.unreadZeros != nil {
+		all = append(all, "rate and increase will miss the first values of new series: "+c.unreadZeros.Error())
 	}
 	return strings.Join(all, "; ")
 }

@@ -2,6 +2,7 @@ package otlp
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"unsafe"
 
@@ -14,7 +15,7 @@ import (
 // Decoder decodes requests one after another and keeps its tables, and the names
 // that it has made, for the next one.
 type Decoder struct {
-	// Tenant keeps the deltas of tenants apart. Set it before a request.
+	// Tenant keeps the deltas of tenants apart, and says whose samples are read. Set it before Settle.
 	Tenant series.TenantID
 	// ExtraBytes are what a request may take beside a multiple of its length.
 	ExtraBytes int
@@ -37,6 +38,9 @@ type Decoder struct {
 	replaced replaced
 	watch    watch
 	known    recognition
+
+	beginnings beginnings
+	added      series.Batch // see Added
 
 	spliced spliced
 	numbers numberTexts
@@ -77,7 +81,9 @@ func (d *Decoder) MemoryBytes() int {
 	lists := int(unsafe.Sizeof(attribute{}))*(cap(p.attributes)+cap(p.filtered)) + int(unsafe.Sizeof(exemplar{}))*cap(p.exemplars) +
 		int(unsafe.Sizeof(accepted{}))*cap(d.accepted) + deltaRowBytes*cap(d.deltas.rows) + labelsBytes*cap(d.deltas.stored) +
 		hashedFieldBytes*cap(d.resource.hashed)
-	return texts + buckets + lists + d.scope.own.memoryBytes() + d.resource.memoryBytes() + d.known.memoryBytes() + d.natives.memoryBytes()
+	parts := d.scope.own.memoryBytes() + d.resource.memoryBytes() + d.known.memoryBytes() + d.natives.memoryBytes() +
+		d.beginnings.memoryBytes() + d.added.MemoryBytes()
+	return texts + buckets + lists + parts
 }
 
 // How many bytes of batch a byte of body may become: a bucket of 16 bytes becomes
@@ -131,6 +137,22 @@ func (d *Decoder) Decode(dst *series.Batch, body []byte) error {
 	return d.end(d.readRequest(dst, body))
 }
 
+// Settle turns the deltas of the request that was just decoded into their samples, and fills Added. It comes after the
+// decoding, so that a malformed request adds nothing. After ErrSumsUnread the request may be sent again.
+func (d *Decoder) Settle(ctx context.Context) error {
+	if err := d.addZeros(ctx); err != nil { // It comes first, because refused deltas shift the rows.
+		return err
+	}
+	return d.settleDeltas(ctx)
+}
+
+// MayRead reports whether Settle needs Tenant for the request that was just decoded.
+func (d *Decoder) MayRead() bool { return d.HasDeltas() || len(d.beginnings.points) > 0 }
+
+// Added returns the samples from which the counters of the request rise: zeros, and sums of deltas at the end of a pause.
+// Store them before the request's own samples, since a destination of forwarding may refuse late ones.
+func (d *Decoder) Added() *series.Batch { return &d.added }
+
 func (d *Decoder) begin(bodyBytes int) {
 	d.follow()
 	d.Allowance.Begin(min(d.options.MemoryBytesMax, growthFixed+growth*bodyBytes+d.ExtraBytes), ErrTooLarge)
@@ -144,6 +166,8 @@ func (d *Decoder) readRequest(dst *series.Batch, body []byte) error {
 	d.changed = changes{}
 	d.deltas.rows = d.deltas.rows[:0]
 	d.watch.reported = d.watch.reported[:0]
+	d.beginnings.reset()
+	d.added.Reset()
 	d.request++
 	d.natives.reset()
 	d.attachStorage()
@@ -212,6 +236,7 @@ func (d *Decoder) scopeMetrics(m []byte) error {
 		return malformed("scope metrics", f.err)
 	}
 	s.id = xxh3.Hash(message)
+	d.qualifyScope(message)
 	s.frame, d.replaced.ofScope = &d.resource.frame, d.resource.replaced
 	if d.options.ScopeLabels {
 		s.base = append(s.base[:0], d.resource.base...)

@@ -173,8 +173,8 @@ func (x *Deltas) place(tenant series.TenantID, key series.Labels, d delta, like 
 // separate returns the first millisecond, from its own on, that no other delta has.
 // It is doubtful if it has a stored sample that is like the delta. Only one delta is taken for the retry of that sample.
 func (s *stream) separate(d delta, like likeness, stored []neighbour, limit int) (at int64, doubtful bool) {
-	if p, again := s.find(d); again {
-		return p.at, false
+	if i, again := s.find(d); again {
+		return s.pieces[i].at, false
 	}
 	at = d.at
 	for next := s.index(at); ; at++ {

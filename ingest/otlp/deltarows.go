@@ -22,11 +22,12 @@ type deltaRows struct {
 }
 
 type deltaRow struct {
-	row   int
-	point int // in Decoder.accepted; -1 if its data point is rejected already
-	at    int64
-	id    uint64
-	stale bool
+	row    int
+	point  int // in Decoder.accepted; -1 if its data point is rejected already
+	at     int64
+	id     uint64
+	stale  bool
+	events float64
 }
 
 const (
@@ -43,14 +44,14 @@ func (d *Decoder) nativeDeltas() bool {
 	return d.deltas.metric && d.options.Deltas != nil && d.options.Deltas.options.Native
 }
 
-// markDelta lists the row begun last for SettleDeltas, if it holds a delta.
+// markDelta lists the row begun last for Settle, if it holds a delta.
 func (d *Decoder) markDelta() error {
 	if !d.deltas.metric {
 		return nil
 	}
 	p, row := &d.point, len(d.dst.Rows)-1
 	id := xxh3.HashSeed(d.dst.Labels(row), p.id) | 1 // never unknownID
-	d.deltas.rows = append(d.deltas.rows, deltaRow{row: row, point: -1, at: p.time(), id: id, stale: p.noValue()})
+	d.deltas.rows = append(d.deltas.rows, deltaRow{row: row, point: -1, at: p.time(), id: id, stale: p.noValue(), events: p.events()})
 	return d.charge(deltaRowBytes + labelsBytes)
 }
 
@@ -59,9 +60,10 @@ func (d *Decoder) identify(point []byte) uint64 {
 	return xxh3.HashSeed(point, d.resource.id+d.scope.id)
 }
 
-// SettleDeltas turns the deltas of the request that was just decoded into their samples. It comes after the
-// decoding, so that a malformed request adds nothing. After ErrSumsUnread the request may be sent again.
-func (d *Decoder) SettleDeltas(ctx context.Context) error {
+// HasDeltas reports whether the request that was just decoded has deltas to settle.
+func (d *Decoder) HasDeltas() bool { return len(d.deltas.rows) > 0 }
+
+func (d *Decoder) settleDeltas(ctx context.Context) error {
 	all, b := &d.deltas, d.dst
 	if len(all.rows) == 0 {
 		return nil
@@ -140,7 +142,7 @@ func (d *Decoder) readSums(ctx context.Context) (map[string]tail.Tail, error) {
 // settle replaces the sample of one row. It clears a row that is refused.
 func (d *Decoder) settle(r deltaRow, stored tail.Tail) error {
 	b, x := d.dst, d.options.Deltas
-	row, given := b.Rows[r.row], delta{sample: sample{at: r.at}, id: r.id, stale: r.stale}
+	row, given := b.Rows[r.row], delta{sample: sample{at: r.at}, id: r.id, stale: r.stale, events: r.events}
 	var h *series.Histogram
 	if row.Histograms.Len() == 0 {
 		given.start = b.StartOf(row.Samples.Start)
@@ -156,7 +158,8 @@ func (d *Decoder) settle(r deltaRow, stored tail.Tail) error {
 		d.refuseDelta(r, reason, func() string { return x.problem(d.Tenant, reason, given) })
 	case r.stale:
 	case h == nil:
-		setSample(b, row.Samples.Start, got)
+		setSample(b, row.Samples.Start, got.sample)
+		return d.addBase(r.row, got.base)
 	default:
 		sum := series.Histogram{Timestamp: got.at, Start: got.start, Float: got.histogram}
 		if err := sum.Check(); err != nil {
@@ -164,9 +167,27 @@ func (d *Decoder) settle(r deltaRow, stored tail.Tail) error {
 			return nil
 		}
 		*h = sum
-		return d.charge(got.histogram.Size()) // It has the buckets of all deltas so far.
+		if err := d.charge(got.histogram.Size()); err != nil { // It has the buckets of all deltas so far.
+			return err
+		}
+		return d.addBase(r.row, got.base)
 	}
 	return nil
+}
+
+// addBase adds the base of a row's delta to Added, if it has one.
+func (d *Decoder) addBase(row int, base sample) error {
+	if base.at == 0 {
+		return nil
+	}
+	ls := d.dst.Labels(row)
+	d.added.AddEncodedRow(ls)
+	if base.histogram == nil {
+		d.added.AddSample(base.at, base.start, base.value)
+		return d.charge(rowBytes + len(ls) + sampleBytes)
+	}
+	d.added.AddHistogram(series.Histogram{Timestamp: base.at, Start: base.start, Float: base.histogram})
+	return d.charge(rowBytes + len(ls) + histogramBytes + base.histogram.Size())
 }
 
 func setSample(b *series.Batch, i int, s sample) {

@@ -21,6 +21,7 @@ import (
 //  3. Any other delta gets a millisecond of its own, since the storage keeps one value for each.
 //  4. A sum grows only at its end, so a late delta is stored just after the newest sample.
 //  5. A sum that is not in memory continues from the storage.
+//  6. A range needs two samples. So a delta that follows a pause also gets its base: the sum before it, at its start.
 type Deltas struct {
 	options DeltaOptions
 	holder  *memory.Holder
@@ -39,8 +40,10 @@ type Deltas struct {
 
 // DeltaOptions tune Deltas. The zero value works.
 type DeltaOptions struct {
-	// Native stores each delta with its own value, and refuses none for lack of memory. Steps 4 and 5 do not apply.
+	// Native stores each delta with its own value, and refuses none for lack of memory. Steps 4 to 6 do not apply.
 	Native bool
+	// Bases turns step 6 on. Prometheus stores none.
+	Bases bool
 	// SeriesMax bounds the series of one tenant; default 100,000. More are
 	// refused, but see reserveShare. A series of floats takes about 900 bytes.
 	SeriesMax int
@@ -73,8 +76,15 @@ type sample struct {
 // delta is a difference. Deltas may keep and change its histogram.
 type delta struct {
 	sample
-	id    uint64 // the same only for a retry
-	stale bool   // the series ends
+	id     uint64  // the same only for a retry
+	stale  bool    // the series ends
+	events float64 // what its data point counts
+}
+
+// sums are the samples of a delta.
+type sums struct {
+	sample
+	base sample // Its time is 0 if there is none.
 }
 
 // Histograms are large: those of all series together are remembered, up to a number and a part of the node's limit.
@@ -113,11 +123,11 @@ func (x *Deltas) lacks(tenant series.TenantID, key series.Labels) bool {
 	return x.findLocked(tenant, key) == nil && !x.fullLocked(tenant, key)
 }
 
-// add returns the sum for a delta, or why there is none. A new series continues from stored.
-// A stale marker ends the series and is returned as it is. Nobody may change the sample's histogram.
-func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored tail.Tail) (sample, series.Reason) {
+// add returns the sums for a delta, or why there are none. A new series continues from stored.
+// A stale marker ends the series and is returned as it is. Nobody may change their histograms.
+func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored tail.Tail) (sums, series.Reason) {
 	if d.at > x.timeMax() { // All later deltas of the series would follow it, and be refused with it.
-		return d.sample, series.ReasonTooFarAhead
+		return sums{}, series.ReasonTooFarAhead
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -127,13 +137,13 @@ func (x *Deltas) add(tenant series.TenantID, key series.Labels, d delta, stored 
 		if s != nil && d.at > s.sum.at {
 			x.dropLocked(s)
 		}
-		return d.sample, ""
+		return sums{sample: d.sample}, ""
 	case s != nil:
 	case !x.fullLocked(tenant, key):
 		s = x.beginLocked(tenant, key)
 		s.resume(stored)
 	default:
-		return d.sample, ReasonTooManyDeltas
+		return sums{}, ReasonTooManyDeltas
 	}
 	defer x.chargeLocked(s)
 	return x.addUpLocked(s, d)
@@ -147,31 +157,55 @@ func (x *Deltas) timeMax() int64 {
 	return x.options.Now().Add(x.options.AheadMax).UnixMilli()
 }
 
-func (x *Deltas) addUpLocked(s *stream, d delta) (sample, series.Reason) {
-	before, again := s.find(d)
+func (x *Deltas) addUpLocked(s *stream, d delta) (sums, series.Reason) {
+	i, again := s.find(d)
 	switch {
-	case again && before.id == unknownID, !again && d.at <= s.forgotten:
-		return d.sample, ReasonLateDelta
-	case !again:
-		s.addUp(d, x.piecesMaxLocked(s))
-	case d.histogram == nil:
-		return sample{start: s.sum.start, at: before.at, value: before.sum}, ""
-	default:
-		if sum, ok := x.past[moment{s, before.at}]; ok {
-			return sum, ""
-		}
-		if s.sum.histogram == nil { // The series has become one of floats.
-			return d.sample, ReasonLateDelta
-		}
+	case again && s.pieces[i].id == unknownID, !again && d.at <= s.forgotten:
+		return sums{}, ReasonLateDelta
+	case again:
+		return x.repeatLocked(s, i, d)
 	}
-	sum := s.sum // It includes a retry whose own sum is forgotten.
-	if sum.histogram != nil {
-		sum.histogram = sum.histogram.Copy()
-		if !again {
+	var baseAt int64
+	if x.options.Bases {
+		baseAt = s.baseTime(d)
+	}
+	base := s.addUp(d, baseAt, x.piecesMaxLocked(s))
+	got := sums{s.sum.clone(), base}
+	for _, sum := range [...]sample{got.base, got.sample} {
+		if sum.histogram != nil {
 			x.rememberLocked(moment{s, sum.at}, sum)
 		}
 	}
-	return sum, ""
+	return got, ""
+}
+
+// repeatLocked returns the sums that the delta of piece i has got before.
+func (x *Deltas) repeatLocked(s *stream, i int, d delta) (got sums, _ series.Reason) {
+	recall := func(p piece) sample {
+		if d.histogram != nil {
+			return x.past[moment{s, p.at}]
+		}
+		return sample{start: s.startBefore(p.at), at: p.at, value: p.sum}
+	}
+	got.sample = recall(s.pieces[i])
+	if i > 0 && s.pieces[i-1].id == baseID {
+		got.base = recall(s.pieces[i-1])
+	}
+	if forgotten := d.histogram != nil && got.histogram == nil; forgotten {
+		if s.sum.histogram == nil { // The series has become one of floats.
+			return sums{}, ReasonLateDelta
+		}
+		got.sample = s.sum.clone() // It includes the delta.
+	}
+	return got, ""
+}
+
+// clone returns s with a histogram of its own.
+func (s sample) clone() sample {
+	if s.histogram != nil {
+		s.histogram = s.histogram.Copy()
+	}
+	return s
 }
 
 // rememberLocked keeps what a series had come to, in place of what was kept first.

@@ -21,7 +21,7 @@ func (d *Decoder) settled(b *series.Batch, body []byte) error {
 	if err := d.DecodeJSON(b, body); err != nil {
 		return err
 	}
-	return d.SettleDeltas(context.Background())
+	return d.Settle(context.Background())
 }
 
 func deltaOf(host int, metric string, at, v int) []byte {
@@ -116,5 +116,26 @@ func TestSumsAreReadAgainInANewTerm(t *testing.T) {
 	term++
 	if err := d.settled(new(series.Batch), deltaOf(0, "c", 30, 1)); !errors.Is(err, ErrSumsUnread) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The request that stores a base may fail.
+func TestARetryGetsItsBaseAgain(t *testing.T) {
+	d := NewDecoder(Options{Deltas: NewDeltas(DeltaOptions{Bases: true}), NoTargetInfo: true})
+	send := func(start, at int) string {
+		point := fmt.Sprintf(`"aggregationTemporality":1,"dataPoints":[{"startTimeUnixNano":%d000000000,"timeUnixNano":%d000000000`, start, at)
+		mustSettle(t, d, request(fmt.Sprintf(`{"name":"c","sum":{%[1]s,"asInt":2}]}},
+			{"name":"h","exponentialHistogram":{%[1]s,"count":2,"zeroCount":2}]}}`, point)))
+		added := d.Added()
+		if len(added.Rows) == 0 {
+			return "none"
+		}
+		return fmt.Sprint(added.Timestamps, added.Values, added.Histograms[0].Timestamp, added.Histograms[0].Float.Count)
+	}
+	for range 2 {
+		got := []string{send(10, 20), send(20, 30), send(90, 100)}
+		if want := []string{"[10000] [0] 10000 0", "none", "[90000] [4] 90000 4"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -12,7 +12,8 @@
 // senders may send deltas; a Decoder per worker, made by NewDecoder and kept. A
 // request's uncompressed body goes to Decode (application/x-protobuf) or to
 // DecodeJSON (application/json), with an empty batch, which may recognize
-// the series of the storage; SettleDeltas follows. An error of
+// the series of the storage; Settle follows. The door stores Added and then the batch,
+// and calls Stored. An error of
 // the decoding is answered 400, and is errors.Is ErrMalformed or ErrTooLarge.
 // What Batch.Refused and the
 // storage's refusals count is partial_success.rejected_data_points, in words
@@ -25,6 +26,6 @@
 // resource. A point takes the first of three paths that can: recognize.go finds its series in seriescache.go, and
 // knownnumbers.go does so for runs of plain points; layout.go splices its labels; labels.go is the general path.
 // json.go rewrites JSON as protobuf,
-// deltas.go adds up what came in pieces, and deltarows.go applies it to a batch.
+// deltas.go adds up what came in pieces, and deltarows.go applies it to a batch. zeros.go finds the series that begin.
 // writers.go chooses the series in which sources.go looks for mixed resources.
 package otlp

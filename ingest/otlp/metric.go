@@ -81,7 +81,12 @@ func (d *Decoder) readMetric(m []byte) error {
 	}
 	d.spliced.begun = false
 	d.watchMetric(kind)
-	return d.points(data, kind)
+	d.qualifyMetric(kind, called)
+	if err := d.points(data, kind); err != nil {
+		return err
+	}
+	d.doubtRenamedMetric()
+	return nil
 }
 
 // kindOf reads what kind of metric a message of data, field number of Metric,
@@ -121,7 +126,7 @@ func (d *Decoder) unfit(k kind, temporality uint64) (series.Reason, error) {
 	case k == kindNone:
 		return ReasonNoData, errNoData
 	case temporality == temporalityDelta && d.options.Deltas == nil:
-		return ReasonTemporality, errDelta
+		return ReasonTemporality, errDeltasOff
 	case temporality != temporalityCumulative && temporality != temporalityDelta:
 		return ReasonTemporality, errTemporality
 	case d.metric.err != nil:
@@ -137,7 +142,7 @@ func (d *Decoder) unfit(k kind, temporality uint64) (series.Reason, error) {
 var (
 	errNoData      = errors.New("it has no data of a known kind")
 	errNoValue     = errors.New("a data point has no value: it is called asDouble or asInt in JSON")
-	errDelta       = errors.New("delta temporality is not accepted; let the sender use cumulative temporality, or set otlp.convert-deltas or otlp.native-deltas")
+	errDeltasOff   = errors.New("delta temporality is refused, because otlp.convert-deltas is off")
 	errTemporality = errors.New("its aggregation temporality is neither delta nor cumulative")
 )
 
@@ -251,6 +256,11 @@ func (d *Decoder) points(data []byte, k kind) error {
 			continue
 		}
 		d.accept(samples, d.deltas.rows[deltas:])
+		if d.beginnings.ofMetric {
+			if err := d.noteBeginning(row); err != nil {
+				return err
+			}
+		}
 		if d.known.point == nil {
 			d.learn(k, row)
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// Options tune a Decoder. The zero value works and does what Prometheus does
+// Options tune a Decoder. The zero value works. With KeepCommandLines it does what Prometheus does
 // without configuration.
 type Options struct {
 	// LabelRules are the limits of label sets.
@@ -28,6 +28,8 @@ type Options struct {
 	Ignore     []string
 	// SeparateResources also promotes all that tells resources apart, unless it is in Ignore. See promote.go.
 	SeparateResources bool
+	// KeepCommandLines leaves command lines in target_info, as Prometheus does. They may hold passwords.
+	KeepCommandLines bool
 	// ScopeLabels adds the instrumentation scope's name, version, schema URL and
 	// attributes as labels otel_scope_*.
 	ScopeLabels bool
@@ -38,6 +40,8 @@ type Options struct {
 	CustomBuckets bool
 	// SeparateStarts stores a cumulative point a millisecond later if its known start has the same millisecond.
 	SeparateStarts bool
+	// Zeros, if set, adds a zero before each series of an SDK that begins. See zeros.go.
+	Zeros *Zeros
 
 	// NoTargetInfo leaves target_info out. It is written at the first and the last
 	// time of a resource's data points, and every TargetInfoInterval between;

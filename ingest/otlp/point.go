@@ -63,6 +63,9 @@ func (p *point) time() int64 { return p.nanoseconds / nanosecondsPerMillisecond 
 
 const nanosecondsPerMillisecond = 1_000_000
 
+// events returns how much a point of a sum or of a histogram has counted.
+func (p *point) events() float64 { return math.Abs(p.value) + float64(p.count) }
+
 // noValue reports whether the point says that there is no value any more.
 func (p *point) noValue() bool { return p.flags&1 != 0 }
 

@@ -7,7 +7,7 @@ import (
 
 // With Options.SeparateResources, every resource attribute becomes a label, apart from those in the two lists below.
 // A gap in a list of promoted names would merge series for good, whereas a gap in these lists only costs series.
-// The lists are frozen: any change renames the series of existing installations. A name with * at its end is a prefix.
+// Any change of the lists renames the series of existing installations. A name with * at its end is a prefix.
 
 // commandAttributes may hold passwords, so target_info lacks them too.
 var commandAttributes = []string{
@@ -18,7 +18,7 @@ var commandAttributes = []string{
 // descriptiveAttributes change at a restart or an upgrade, or with an address, while the resource stays the same.
 var descriptiveAttributes = []string{
 	"container.hostname", "container.id", "container.image.*", "container.runtime.version",
-	"host.cpu.*", "host.ip", "host.mac",
+	"host.cpu.*", "host.interface", "host.ip", "host.mac",
 	"k8s.container.restart_count", "k8s.container.status.*", "k8s.kubelet.version", "k8s.pod.ip", "k8s.pod.start_time",
 	// The uid of a cluster is missing here, because it may be all that tells two clusters apart.
 	"k8s.cronjob.uid", "k8s.daemonset.uid", "k8s.deployment.uid", "k8s.hpa.uid", "k8s.job.uid", "k8s.namespace.uid",
@@ -58,5 +58,5 @@ func (o *Options) promotes(key string, hasJob bool) bool {
 
 // withholds reports whether a resource attribute is stored nowhere.
 func (o *Options) withholds(key string) bool {
-	return o.SeparateResources && listed(commandAttributes, key) && !o.promotes(key, true)
+	return !o.KeepCommandLines && listed(commandAttributes, key) && !o.promotes(key, true)
 }

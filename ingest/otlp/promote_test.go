@@ -48,6 +48,14 @@ func TestSeparateResources(t *testing.T) {
 			`{__name__="m", host_ip="192.0.2.1", host_name="web1"}`,
 			`{__name__="target_info", host_ip="192.0.2.1", host_name="web1", process_pid="7"}`,
 		}},
+		"a command line beside a list": {
+			Options{Promote: []string{"host.name"}}, "service.name=a host.name=h process.command_line=run",
+			[]string{`{__name__="m", host_name="h", job="a"}`, `{__name__="target_info", host_name="h", job="a"}`},
+		},
+		"the interfaces of a host": {
+			Options{SeparateResources: true}, "host.interface=eth0", []string{`{__name__="m"}`, `{__name__="target_info", host_interface="eth0"}`},
+		},
+		"an attribute without a label name": {Options{SeparateResources: true}, "host.name=h 場所=a", []string{`{__name__="m", host_name="h"}`}},
 		"a command line on request": {
 			Options{SeparateResources: true, Promote: []string{"process.command_line"}}, "process.command_line=run",
 			[]string{`{__name__="m", process_command_line="run"}`},

@@ -23,17 +23,20 @@ const (
 	resourceBytesMax = 64 << 10
 )
 
-// Resources keeps the descriptions of resources, and the numbers of their series, for all decoders of one storage.
+// Resources keeps the descriptions of resources, their exports and the numbers of their series, for all decoders of one storage.
 type Resources struct {
-	cache  *memory.Cache[uint64, *description]
-	series seriesCache
+	cache   *memory.Cache[uint64, *description]
+	exports *memory.Cache[uint64, *exports]
+	series  seriesCache
 }
 
 // NewResources returns an empty cache that charges use, which may be nil.
 func NewResources(use *memory.Use) *Resources {
 	cache := memory.NewCache[uint64, *description](resourcesBytesMax)
 	cache.ChargeTo(use)
-	return &Resources{cache: cache, series: seriesCache{use: use}}
+	sent := memory.NewCache[uint64, *exports](exportsBytesMax)
+	sent.ChargeTo(use)
+	return &Resources{cache: cache, exports: sent, series: seriesCache{use: use}}
 }
 
 // description is what a Resource message says of all its series. It is immutable once it is complete.
@@ -47,7 +50,6 @@ type description struct {
 
 	attributes    []attribute
 	id            uint64 // of the attributes, in any order
-	traits        traits
 	bySDK         bool
 	job, instance []byte
 	base          []baseLabel
@@ -66,7 +68,8 @@ type description struct {
 type resource struct {
 	*description
 	earliest, until int64 // times of its points, in nanoseconds
-	fromSDK         bool  // Its starts are known. Only Options.SeparateStarts sets it.
+	fromSDK         bool  // Its starts are known.
+	movesPoints     bool  // see afterStart
 	sentBySDK       bool  // as are all resources of the request
 	forced          forced
 	merged          []byte // of a message with several Resource fields
@@ -89,7 +92,11 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 		}
 	}
 	r.earliest, r.until = math.MaxInt64, math.MinInt64
-	r.fromSDK = d.options.SeparateStarts && (r.sentBySDK || r.bySDK)
+	r.fromSDK = r.sentBySDK || r.bySDK
+	r.movesPoints = d.options.SeparateStarts || r.fromSDK && d.options.Zeros != nil
+	if err := d.beginExport(); err != nil {
+		return err
+	}
 	d.watch.chosen = d.watch.chosen[:0]
 	f := fields{rest: m}
 	for f.next() {
@@ -102,6 +109,7 @@ func (d *Decoder) resourceMetrics(m []byte) error {
 	if f.err != nil {
 		return malformed("resource metrics", f.err)
 	}
+	d.endExport()
 	d.findWriters()
 	if err := d.targetInfo(); err != nil {
 		return err
@@ -178,7 +186,6 @@ func (d *Decoder) describeResource(message []byte) error {
 	for _, a := range r.attributes {
 		r.id += a.hash()
 	}
-	r.traits = traitsOf(r.attributes)
 	r.bySDK = madeBySDK(r.attributes)
 	hasJob := d.identifyResource()
 	var replaces bool
@@ -235,6 +242,11 @@ func (d *Decoder) promote(hasJob bool) (replaces bool, err error) {
 			continue
 		}
 		name, err := d.names.label(a.key)
+		// An attribute that nobody has asked for must not cost all points. The refusal of target_info reports it.
+		fits := err == nil && validName(name, d.options.LabelRules) && validValue(a.value, &d.options.LabelRules)
+		if !fits && !d.options.PromoteAll && !slices.Contains(d.options.Promote, string(a.key)) {
+			continue
+		}
 		if err != nil {
 			return false, fmt.Errorf("resource attribute: %w", err)
 		}
@@ -264,7 +276,7 @@ func (r *description) memoryBytes() int {
 	if r == nil {
 		return 0
 	}
-	texts := cap(r.message) + len(r.forcedText) + len(r.traits) + cap(r.target) + len(r.job)
+	texts := cap(r.message) + len(r.forcedText) + cap(r.target) + len(r.job)
 	for _, a := range r.attributes {
 		texts += len(a.value) // Only strings lie in the message.
 	}

@@ -33,9 +33,8 @@ type origin struct {
 // sourced is a sample with its origin.
 type sourced struct {
 	origin
-	traits traits
-	at     int64
-	value  float64
+	at    int64
+	value float64
 }
 
 // evidence says which values of two sources contradict each other.

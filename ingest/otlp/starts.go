@@ -26,7 +26,7 @@ func madeBySDK(attributes []attribute) (named bool) {
 // afterStart returns the time of a cumulative point, in a later millisecond than its known start. All times are nanoseconds.
 // The start cannot move instead: the next point would have another start, which queries take for a reset.
 func (d *Decoder) afterStart(start, at int64) int64 {
-	if !d.options.SeparateStarts || start <= 0 || start/nanosecondsPerMillisecond != at/nanosecondsPerMillisecond {
+	if !d.resource.movesPoints || start <= 0 || start/nanosecondsPerMillisecond != at/nanosecondsPerMillisecond {
 		return at
 	}
 	if start < at || d.resource.fromSDK {

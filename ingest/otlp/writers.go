@@ -19,8 +19,7 @@ const (
 	candidatesMax = 64 // points of a metric, among which a probe is chosen
 )
 
-// Writers remembers the probes of all decoders. It takes 2 MiB, and up to traitsBytesMax for each resource in a slot.
-// The zero value works.
+// Writers remembers the probes of all decoders. It takes 2 MiB. The zero value works.
 type Writers struct {
 	// Resources with an instance are many and seldom collide, so they must not crowd out the others.
 	withInstance, withoutInstance [1 << 12]writerSlot
@@ -160,7 +159,7 @@ func (d *Decoder) findWriters() {
 		if p.counter {
 			e = aFall
 		}
-		sample := sourced{origin{r.id, p.scope, p.start}, r.traits, p.at, p.value}
+		sample := sourced{origin{r.id, p.scope, p.start}, p.at, p.value}
 		hash := p.series
 		if hash == 0 {
 			hash = d.hashLabels(p.row)

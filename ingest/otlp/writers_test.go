@@ -125,26 +125,21 @@ func restarted(all []sender, second int) []sender {
 
 func TestAMixtureNamesItsRemedy(t *testing.T) {
 	for name, c := range map[string]struct {
-		options    Options
-		a, b       sender
-		attributes []string
-		remedy     string
+		options Options
+		a, b    sender
+		remedy  string
 	}{
-		"processes": {
-			a: sender{attributes: "host.name=h process.pid=1 process.command_line=x"}, b: sender{attributes: "process.pid=2 host.name=h"},
-			attributes: []string{"process.pid"}, remedy: "Set otlp.separate-resources",
-		},
-		"a missing attribute": {a: sender{attributes: "host.name=h"}, attributes: []string{"host.name"}, remedy: "Set otlp.separate-resources"},
+		"hosts": {a: sender{attributes: "host.name=h"}, remedy: "Set otlp.separate-resources"},
 		"containers": {
 			options: Options{SeparateResources: true}, a: sender{attributes: "container.id=1"}, b: sender{attributes: "container.id=2"},
-			attributes: []string{"container.id"}, remedy: "otlp.promote-resource-attributes",
+			remedy: "attributes that are no labels",
 		},
 		"scopes":          {a: sender{scope: "one"}, b: sender{scope: "two"}, remedy: "otlp.promote-scope"},
-		"equal resources": {b: sender{start: -1}, remedy: "its own host.name and set otlp.separate-resources"},
+		"equal resources": {b: sender{start: -1}, remedy: "The resources are equal. Give each sender its own service.instance.id"},
 	} {
 		c.a.level = 100
 		_, got := tell(t, c.options, counterData, []sender{c.a, c.b}, "a9 b9")
-		if got.Metric != "m_total" || !slices.Equal(got.Attributes, c.attributes) || !strings.Contains(got.Remedy, c.remedy) {
+		if got.Metric != "m_total" || !strings.Contains(got.Remedy, c.remedy) {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}

@@ -38,8 +38,7 @@ func WithWitness(ctx context.Context, w Witness) context.Context {
 	return context.WithValue(ctx, witnessKey{}, w)
 }
 
-// WitnessOf returns the Witness of a context.
-func WitnessOf(ctx context.Context) (w Witness, ok bool) {
+func witnessOf(ctx context.Context) (w Witness, ok bool) {
 	w, ok = ctx.Value(witnessKey{}).(Witness)
 	return w, ok
 }
@@ -132,7 +131,7 @@ func (f *rangeFunction) noteFalseResets(sc *rangeScratch, i int, c counterValues
 	if isPattern := found >= 3 && found*4 >= len(resets)*3; !isPattern && !namesCounter(name) {
 		return
 	}
-	if witness, ok := WitnessOf(f.ctx); ok {
+	if witness, ok := witnessOf(f.ctx); ok {
 		witness.Burst(name, last)
 	}
 	if name != sc.falselyReset {

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/util/annotations"
@@ -13,20 +11,6 @@ import (
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/series/writers"
 )
-
-// writersNote precedes the metric's name in the warning about several writers.
-const writersNote = ": several senders write the same series of "
-
-// SharedMetric returns the metric of a warning about several writers. Shards send only the words of a warning.
-func SharedMetric(note error) (metric string, ok bool) {
-	rest, ok := strings.CutPrefix(note.Error(), annotations.PromQLWarning.Error()+writersNote)
-	quoted, err := strconv.QuotedPrefix(rest)
-	if !ok || err != nil {
-		return "", false
-	}
-	metric, err = strconv.Unquote(quoted)
-	return metric, err == nil
-}
 
 // noteWriters warns if the start timestamps of series i show several writers, and reports whether they do.
 func (f *rangeFunction) noteWriters(sc *rangeScratch, i int, c counterValues, starts []int64, resets []int32) (several bool) {
@@ -45,13 +29,14 @@ func (f *rangeFunction) noteWriters(sc *rangeScratch, i int, c counterValues, st
 		return false
 	}
 	name := cmp.Or(f.vs.Name, f.series[i].Labels.Get(model.MetricNameLabel))
-	if witness, ok := WitnessOf(f.ctx); ok {
+	if witness, ok := witnessOf(f.ctx); ok {
 		witness.Writers(writers.Sighting{Metric: name, At: last})
 	}
 	if name != sc.falselyReset {
 		sc.falselyReset = name
-		f.query.noteError(placed(fmt.Errorf("%w%s%q, so its rate is wrong: its start timestamp keeps going back. "+
-			"Give each OpenTelemetry process its own service.instance.id", annotations.PromQLWarning, writersNote, name), f.argument))
+		f.query.noteError(placed(fmt.Errorf("%w: several senders write the same series of %q, so its rate is wrong: "+
+			"its start timestamp keeps going back. Give each OpenTelemetry process its own service.instance.id",
+			annotations.PromQLWarning, name), f.argument))
 	}
 	return true
 }

@@ -17,9 +17,7 @@ const (
 type Sighting struct {
 	Metric string
 	Job    string // It may be unknown.
-	// Attributes name the resource attributes in which the writers differ, if any are known.
-	Attributes []string
-	At         int64
+	At     int64
 }
 
 // Turns follows the start timestamps of one series. A turn is a sample of an older process after one of a younger process,

@@ -12,13 +12,14 @@ type OTLP struct {
 	Strategy                                string
 	Promote                                 string // names with commas between them; "*": all
 	Ignore                                  string // names with commas between them
-	SeparateResources                       bool
+	SeparateResources, SeparateAuto         bool
 	KeepIdentifying                         bool
 	SanitizeUnderscore, PreserveUnderscores bool
 	ScopeLabels                             bool
 	CustomBuckets                           bool
 	DeltaSeriesMax                          int
-	ConvertDeltas, NativeDeltas             bool
+	ConvertDeltas, ConvertAuto              bool
+	NativeDeltas                            bool
 	GRPCListen                              string // empty: off
 }
 
@@ -32,9 +33,10 @@ func (o *OTLP) settings() []Setting {
 			value: textValue{&o.GRPCListen}},
 		{Name: "otlp.translation-strategy", Default: strategies[0], Live: true, Help: "How OpenTelemetry's names are translated to metric and label names, as in Prometheus.",
 			value: choiceValue{&o.Strategy, strategies}},
-		{Name: "otlp.separate-resources", Default: "false", Live: true, value: boolValue{&o.SeparateResources},
+		{Name: "otlp.separate-resources", Default: "auto", Live: true, value: autoBoolValue{&o.SeparateResources, &o.SeparateAuto},
 			Help: "Give each host, pod, container and process its own series. Resource attributes become labels, " +
-				"apart from command lines and those that change at a restart."},
+				"apart from command lines and those that change at a restart. " +
+				"auto is on, except with otlp.promote-resource-attributes and in varve prometheus."},
 		{Name: "otlp.promote-resource-attributes", Default: "", Live: true, Help: "Resource attributes that become labels of every series, separated by commas; * promotes all. The others are labels of target_info.",
 			value: textValue{&o.Promote}},
 		{Name: "otlp.ignore-resource-attributes", Default: "", Live: true, value: textValue{&o.Ignore},
@@ -49,12 +51,13 @@ func (o *OTLP) settings() []Setting {
 			value: boolValue{&o.ScopeLabels}},
 		{Name: "otlp.convert-histograms-to-nhcb", Default: "false", Live: true, Help: "Store explicit histograms as native histograms with custom buckets.",
 			value: boolValue{&o.CustomBuckets}},
-		{Name: "otlp.convert-deltas", Default: "false", value: boolValue{&o.ConvertDeltas},
-			Help: "Convert delta temporality to cumulative counters. Without this or otlp.native-deltas, deltas are refused."},
+		{Name: "otlp.convert-deltas", Default: "auto", value: autoBoolValue{&o.ConvertDeltas, &o.ConvertAuto},
+			Help: "Convert delta temporality to cumulative counters. auto is on, except with otlp.native-deltas and in varve prometheus. " +
+				"If both are off, deltas are refused."},
 		{Name: "otlp.native-deltas", Default: "false", value: boolValue{&o.NativeDeltas},
 			Help: "Store deltas unchanged. Query them with sum_over_time."},
 		{Name: "otlp.max-delta-series", Default: "100000", value: countValue{&o.DeltaSeriesMax},
-			Help: "Maximum number of delta series in memory for each tenant. With otlp.convert-deltas, more are refused. Each bucket of a classic histogram is a series."},
+			Help: "Maximum number of delta series in memory for each tenant. More are refused, except with otlp.native-deltas. Each bucket of a classic histogram is a series."},
 	}
 }
 
@@ -68,5 +71,13 @@ func (o *OTLP) validate(*Config) error {
 	)
 }
 
+// Separates reports whether each resource gets its own series. varve prometheus continues the series of Prometheus,
+// and a list of attributes names all the labels that its author wants.
+func (o OTLP) Separates(asPrometheus bool) bool {
+	return o.SeparateResources || o.SeparateAuto && !asPrometheus && o.Promote == ""
+}
+
 // AcceptsDeltas reports whether points of delta temporality are stored.
-func (o OTLP) AcceptsDeltas() bool { return o.ConvertDeltas || o.NativeDeltas }
+func (o OTLP) AcceptsDeltas(asPrometheus bool) bool {
+	return o.ConvertDeltas || o.NativeDeltas || o.ConvertAuto && !asPrometheus
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.opentelemetry.io/collector/pdata/pcommon"
+	"go.opentelemetry.io/collector/pdata/pmetric"
 	"go.opentelemetry.io/collector/pdata/pmetric/pmetricotlp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -57,7 +58,7 @@ func TestReadsAcrossTenantsEqualOneNodes(t *testing.T) {
 }
 
 // exportOverGRPC sends 40 series to a node, for the tenant "otel".
-func (f *fleet) exportOverGRPC(i int, metric string) *status.Status {
+func (f *fleet) exportOverGRPC(i int, metric string, deltas bool) *status.Status {
 	host := f.network.Host("client", "127.0.0.250")
 	conn, err := grpc.NewClient("passthrough:///"+f.nodes[i].address+":4317", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return host.Dial(ctx, address) }))
@@ -67,6 +68,10 @@ func (f *fleet) exportOverGRPC(i int, metric string) *status.Status {
 	m := request.Metrics().ResourceMetrics().AppendEmpty().ScopeMetrics().AppendEmpty().Metrics().AppendEmpty()
 	m.SetName(metric)
 	points := m.SetEmptyGauge().DataPoints()
+	if deltas {
+		m.SetEmptySum().SetAggregationTemporality(pmetric.AggregationTemporalityDelta)
+		points = m.Sum().DataPoints()
+	}
 	for n := range int64(40) {
 		p := points.AppendEmpty()
 		p.SetTimestamp(pcommon.NewTimestampFromTime(time.Now()))
@@ -78,17 +83,17 @@ func (f *fleet) exportOverGRPC(i int, metric string) *status.Status {
 	return status.Convert(err)
 }
 
-// TestOTLPOverGRPCAtEveryNode has followers forward calls, and shard 2 route them or, for deltas, relay them.
+// TestOTLPOverGRPCAtEveryNode has followers forward calls, and shard 2 route them or, with deltas, relay them.
 func TestOTLPOverGRPCAtEveryNode(t *testing.T) {
 	for _, deltas := range []bool{false, true} {
-		l := layout{shards: []int{3, 1}, flags: []string{fmt.Sprint("--otlp.convert-deltas=", deltas)}, flagsOf: map[int][]string{}}
+		l := layout{shards: []int{3, 1}, flagsOf: map[int][]string{}}
 		for i := 1; i <= 4; i++ {
 			l.flagsOf[i] = []string{fmt.Sprintf("--otlp.grpc-listen=127.0.0.%d:4317", i)}
 		}
 		withFleet(t, l, func(f *fleet) {
 			for round := range 2 {
 				for i := 1; i <= 4; i++ {
-					f.must(f.exportOverGRPC(i, fmt.Sprintf("m_%d_%d", round, i)).Err())
+					f.must(f.exportOverGRPC(i, fmt.Sprintf("m_%d_%d", round, i), deltas).Err())
 				}
 				f.share(false)
 			}
@@ -96,7 +101,7 @@ func TestOTLPOverGRPCAtEveryNode(t *testing.T) {
 			f.kill(1, 2)
 			time.Sleep(5 * time.Second)
 			for i := 3; i <= 4; i++ {
-				s := f.exportOverGRPC(i, "lost")
+				s := f.exportOverGRPC(i, "lost", deltas)
 				f.contains("without a majority", fmt.Sprint(s.Code(), s.Details()), "Unavailable", "retry_delay")
 			}
 		})

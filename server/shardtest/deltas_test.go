@@ -9,11 +9,11 @@ import (
 
 // TestDeltasAddUpThroughNewLeaders sends to every node, while the lead of shard 1 goes round and comes back.
 func TestDeltasAddUpThroughNewLeaders(t *testing.T) {
-	const body = `{"resourceMetrics":[{"resource":{"attributes":[{"key":"host.name","value":{"intValue":%d}}]},
+	const body = `{"resourceMetrics":[{"resource":{"attributes":[{"key":"container.id","value":{"intValue":%d}}]},
 		"scopeMetrics":[{"metrics":[{"name":"m%d","sum":{"isMonotonic":true,"aggregationTemporality":1,
 		"dataPoints":[{"timeUnixNano":"%d","asInt":1}]}}]}]}]}`
 	const rounds, nodes, metrics = 4, 4, 6
-	withFleet(t, layout{shards: []int{3, 1}, flags: []string{"--otlp.convert-deltas"}}, func(f *fleet) {
+	withFleet(t, layout{shards: []int{3, 1}}, func(f *fleet) {
 		f.share(false)
 		for round := range rounds {
 			if round > 0 {
@@ -33,7 +33,28 @@ func TestDeltasAddUpThroughNewLeaders(t *testing.T) {
 		time.Sleep(time.Second)
 		f.wantValue(4, `sum({__name__=~"m._total"})`, rounds*nodes*metrics)
 		for i := range metrics {
-			f.contains("the offer", f.get(4, instant(fmt.Sprintf("sum(increase(m%d_total[1h])) * 0", i), time.Now())), "query.use-start-timestamps")
+			f.wantValue(4, fmt.Sprintf("sum(increase(m%d_total[1h] anchored))", i), rounds*nodes)
+		}
+	})
+}
+
+func TestOnlyRequestsWithDeltasGoToShard1(t *testing.T) {
+	const body = `{"resourceMetrics":[{"resource":{"attributes":[{"key":"telemetry.sdk.name","value":{"stringValue":"opentelemetry"}}]},
+		"scopeMetrics":[{"metrics":[{"name":"m%d","sum":{"isMonotonic":true,"aggregationTemporality":%[1]d,
+		"dataPoints":[{"startTimeUnixNano":"%[2]d","timeUnixNano":"%[3]d","asInt":7}]}}]}]}]}`
+	const delta, cumulative = 1, 2
+	withFleet(t, layout{shards: []int{1, 1}}, func(f *fleet) {
+		f.share(false)
+		for _, temporality := range []int{cumulative, delta} {
+			sent := fmt.Sprintf(body, temporality, time.Now().Add(-time.Minute).UnixNano(), time.Now().UnixNano())
+			for range 2 { // The second is a retry.
+				f.contains("an export", f.demand(2, http.MethodPost, "/v1/metrics", sent, "Content-Type", "application/json"), "{}")
+			}
+			time.Sleep(time.Second)
+			f.wantValue(1, fmt.Sprintf("increase(m%d_total[1h] anchored)", temporality), 7)
+		}
+		for i := 1; i <= 2; i++ {
+			f.contains("the requests that a node has served", f.get(i, "/metrics"), `varve_ingest_requests_total{code="200",protocol="otlp"} 2`)
 		}
 	})
 }

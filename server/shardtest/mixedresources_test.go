@@ -22,23 +22,23 @@ func (f *fleet) replay(i int, requests []recorded.Request, until time.Time) (res
 }
 
 func TestMixedResourcesPageWithinAMinute(t *testing.T) {
-	withShippedAlerts(t, layout{shards: []int{3}, flags: []string{"--web.enable-lifecycle"}}, func(c *onCall) {
+	withShippedAlerts(t, layout{shards: []int{3}, file: "otlp: {separate-resources: false}", flags: []string{"--web.enable-lifecycle"}}, func(c *onCall) {
 		follower := c.leader(1)%3 + 1
 		requests := recorded.Load(t, time.Now().Add(330*time.Second), recorded.Hosts, recorded.Processes, recorded.Services, recorded.Spans)
 		requests = slices.DeleteFunc(requests, func(r recorded.Request) bool { return r.At.Before(time.Now()) }) // They have no points.
 		requests, replies := c.replay(follower, requests, requests[0].At.Add(time.Minute))
-		c.contains("the replies", replies, "which differ in", "Set otlp.separate-resources")
+		c.contains("the replies", replies, "from several sources", "Set otlp.separate-resources")
 		c.contains("the status", c.get(follower, "/api/v1/status/health").body,
-			"mixed-resources", "host.name", "process.pid", "Set otlp.separate-resources")
+			"mixed-resources", "Set otlp.separate-resources")
 		c.want("VarveResourcesMixed", "firing")
 
-		c.layout.file += "\notlp: {separate-resources: true}"
+		c.layout.file = strings.Replace(c.layout.file, "otlp: {separate-resources: false}", "", 1)
 		for i := 1; i <= 3; i++ {
 			c.demand(i, http.MethodPost, "/-/reload", "")
 		}
 		_, replies = c.replay(follower, requests, time.Now().Add(90*time.Second))
 		if strings.Contains(replies, "several") {
-			t.Errorf("with the setting, the replies have %q", replies)
+			t.Errorf("by default, the replies have %q", replies)
 		}
 		for query, want := range map[string]string{
 			`count(system_cpu_load_average_1m{host_name!=""})`:                       "4",

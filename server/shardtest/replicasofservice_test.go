@@ -12,7 +12,7 @@ import (
 func replicaExport(began time.Time, k int) string {
 	at := func(n int) int64 { return began.Add(time.Duration(n) * 10 * time.Second).UnixNano() }
 	return fmt.Sprintf(`{"resourceMetrics":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}},
-		{"key":"process.pid","value":{"intValue":%d}}]},"scopeMetrics":[{"metrics":[{"name":"orders","sum":{"isMonotonic":true,
+		{"key":"container.id","value":{"intValue":%d}}]},"scopeMetrics":[{"metrics":[{"name":"orders","sum":{"isMonotonic":true,
 		"aggregationTemporality":2,"dataPoints":[{"startTimeUnixNano":%d,"timeUnixNano":%d,"asDouble":%d}]}}]}]}]}`,
 		k%2, at(k%2-2), at(k), 10_000-k%2*6000+k)
 }
@@ -31,15 +31,11 @@ func TestReplicasOfAServiceAreReportedOverShards(t *testing.T) {
 		}
 		rate := instant(`sum(rate(orders_total[5m]))`, began.Add(2*time.Minute))
 		for _, i := range []int{2, reference} {
-			f.await("the finding, before any query", func() bool { return found(i, "differ in process.pid", team...) })
+			f.await("the finding, before any query", func() bool { return found(i, "has several senders", team...) })
 			if found(i, "false-resets", "X-Scope-OrgID", "b") {
 				t.Error("another tenant sees the finding")
 			}
-			f.contains("a rate", f.get(i, rate, team...), "differ in process_pid")
-			filtered := f.get(i, rate+"&extra_filters[]=orders_total", team...)
-			if !strings.Contains(filtered.body, "service.instance.id") || strings.Contains(filtered.body, "pid") {
-				t.Errorf("a caller who may not read target_info gets %s", filtered.body)
-			}
+			f.contains("a rate", f.get(i, rate, team...), "several senders write", "service.instance.id")
 		}
 		time.Sleep(time.Minute)
 		f.await("the end of the finding", func() bool { return !found(1, "false-resets", team...) })

@@ -53,7 +53,7 @@ func TestGolden(t *testing.T) {
 				if err := decode(&b, body); err != nil {
 					t.Fatal(err)
 				}
-				if err := d.SettleDeltas(t.Context()); err != nil {
+				if err := d.Settle(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				got := text(dump(&b))
