@@ -31,6 +31,7 @@ const dashboards = {
   exponential: oneApplication({ served: ['http_server_request_duration_seconds'], outgoing: [] }),
   environments: oneApplication({ ...metrics, labels: [...metrics.labels, ...environmentLabels], environments: ['staging', 'production'] }),
   deltas: oneApplication({ served: ['http_server_request_duration_seconds_count'], outgoing: [], deltas: true }),
+  'all deltas': allApplications({ served: ['http_server_request_duration_seconds_count'], outgoing: [], deltas: true }),
   hosts: allHosts([], true), host: hostWith({ includes: () => true }),
 }
 

@@ -27,7 +27,7 @@ test.each([
   for (const expr of subjects.flatMap((s) => Object.values(s.lines ?? {}))) expect(parse(expr)).toMatchObject({ kind: 'aggregation', grouping: undefined })
 })
 
-test('only few series get the costly search for first values', async () => {
+test('only few series are read with the costly start timestamps', async () => {
   const expressions = async (n: number) => JSON.stringify((await choose({ http_server_request_duration_seconds_count: n }))[1].lines)
   expect(await expressions(50)).toContain('start_timestamp')
   expect(await expressions(10000)).not.toContain('start_timestamp')

@@ -52,4 +52,4 @@ async function incident(s) {
   })
 }
 
-export const applications = (s) => withServer(s, { flags: () => ['--otlp.native-deltas', '--otlp.separate-resources', '--self-scrape.interval=0'] }, [incident])
+export const applications = (s) => withServer(s, { flags: () => ['--otlp.native-deltas', '--self-scrape.interval=0'] }, [incident])

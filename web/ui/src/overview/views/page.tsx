@@ -72,7 +72,7 @@ function OfHosts({ all, route }: { all: boolean; route: Route }) {
         <p>Run Prometheus’s node exporter on a machine, and add it to the file that <code>--config.file</code> names:</p>
         <pre class="json" tabIndex={0}>{'scrape_configs:\n  - job_name: node\n    static_configs:\n      - targets: [localhost:9100]'}</pre>
       </>}
-      <p>Or run the OpenTelemetry Collector, and set <code>otlp.separate-resources</code>. See <Manual to="metrics/OPENTELEMETRY" />.</p>
+      <p>Or run the OpenTelemetry Collector. See <Manual to="metrics/OPENTELEMETRY" />.</p>
     </Card>
   )
   return (

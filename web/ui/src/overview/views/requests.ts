@@ -8,7 +8,6 @@ interface Convention {
   only?: string // a matcher
   errors: string[] // a request has failed if it fits any of these matchers
   statuses: string[] // the first of these labels that a series has says how its requests ended
-  labels: string[] // in which the series of one process differ
   row(expr: string, label: string): string // adds the label that names a row of a table
 }
 
@@ -27,22 +26,20 @@ export const firstOf = (names: string[], expr: string, label: string) =>
 
 const failed = 'error_type!=""'
 const httpStatuses = ['http_response_status_code', 'http_status_code', 'error_type']
-const http = ['http_request_method', 'http_response_status_code', 'error_type', 'network_protocol_version']
-const earlierHTTP = ['http_method', 'http_status_code', 'error_type', 'http_flavor', 'net_protocol_version']
 
 // The conventions count these codes of gRPC as faults of the server.
 const grpcFaults = '(?i)2|4|12|13|14|15|unknown|deadline_?exceeded|unimplemented|internal|unavailable|data_?loss'
 const rpcStatuses = ['rpc_status_code', 'rpc_response_status_code', 'rpc_grpc_status_code']
 const rpc = {
   protocol: 'RPC' as const, errors: [...rpcStatuses.map((label) => `${label}=~"${grpcFaults}"`), failed], statuses: [...rpcStatuses, 'error_type'],
-  labels: ['rpc_service', 'rpc_method', ...rpcStatuses, 'error_type'], row: joined('/', 'rpc_service', 'rpc_method'),
+  row: joined('/', 'rpc_service', 'rpc_method'),
 }
 
 // The connector's earlier releases give their metrics no prefix.
 const spans = (kind: string) => ['traces_span_metrics_duration', 'duration'].map((metric): Convention => ({
   protocol: 'spans', metric, only: `span_kind="SPAN_KIND_${kind}"`, errors: ['status_code="STATUS_CODE_ERROR"', 'otel_status_code="ERROR"'],
   statuses: [...httpStatuses, 'status_code', 'otel_status_code'],
-  labels: ['span_name', 'status_code', 'otel_status_code', 'http_response_status_code', 'http_status_code', 'error_type'], row: joined(' ', 'span_name'),
+  row: joined(' ', 'span_name'),
 }))
 
 // In each list, a current name precedes the earlier one of its protocol.
@@ -50,11 +47,11 @@ export const served: Convention[] = [
   {
     // Go's server sets no error_type, and a request that ends in an exception may have no status.
     protocol: 'HTTP', metric: 'http_server_request_duration', errors: ['http_response_status_code=~"5.."', `${failed}, http_response_status_code!~"4.."`],
-    statuses: httpStatuses, labels: [...http, 'http_route'], row: joined(' ', 'http_request_method', 'http_route'),
+    statuses: httpStatuses, row: joined(' ', 'http_request_method', 'http_route'),
   },
   {
     protocol: 'HTTP', metric: 'http_server_duration', errors: ['http_status_code=~"5.."'],
-    statuses: httpStatuses, labels: [...earlierHTTP, 'http_route', 'http_target'], row: earlierRoute,
+    statuses: httpStatuses, row: earlierRoute,
   },
   { ...rpc, metric: 'rpc_server_call_duration' },
   { ...rpc, metric: 'rpc_server_duration' },
@@ -64,23 +61,23 @@ export const served: Convention[] = [
 export const outgoing: Convention[] = [
   {
     protocol: 'HTTP', metric: 'http_client_request_duration', errors: ['http_response_status_code=~"[45].."', failed],
-    statuses: httpStatuses, labels: [...http, 'server_address', 'server_port'], row: joined(':', 'server_address', 'server_port'),
+    statuses: httpStatuses, row: joined(':', 'server_address', 'server_port'),
   },
   {
     // A call without a response has no status. A series without http_method follows another convention, and never has one.
     protocol: 'HTTP', metric: 'http_client_duration', errors: ['http_method!="", http_status_code!~"[123].."'],
-    statuses: httpStatuses, labels: [...earlierHTTP, 'net_peer_name', 'net_peer_port', 'http_host'], row: joined(':', 'net_peer_name', 'net_peer_port'),
+    statuses: httpStatuses, row: joined(':', 'net_peer_name', 'net_peer_port'),
   },
   {
     protocol: 'database', metric: 'db_client_operation_duration', errors: [failed], statuses: ['db_response_status_code', 'error_type'],
-    labels: ['db_operation_name', 'db_collection_name', 'db_query_summary', 'db_response_status_code', 'error_type'],
     row: joined(' ', 'db_system', 'db_system_name', 'db_operation_name', 'db_collection_name'),
   },
   ...spans('CLIENT'),
 ]
 
 // Source is a histogram that has series. Its requests count unless one of its rivals reports them too.
-export interface Source extends Convention { name: string; native: boolean; rivals: Source[] }
+// With starts it is read with start timestamps, which native deltas need. They cost more, and exclude downsampled data.
+export interface Source extends Convention { name: string; native: boolean; rivals: Source[]; starts?: boolean }
 
 // countName is the metric that has the number of requests.
 export const countName = (s: Source) => (s.native ? s.name : `${s.name}_count`)
@@ -96,9 +93,9 @@ export const searchFor = (conventions: Convention[], service?: string) =>
   conventions.map((c) => selector('', `__name__=~"${forms(c).map(countName).join('|')}"`, c.only, service))
 
 // sourcesAmong takes the names of metrics. Spans repeat the requests of every protocol.
-export function sourcesAmong(conventions: Convention[], names: string[]): Source[] {
+export function sourcesAmong(conventions: Convention[], names: string[], starts = false): Source[] {
   const all = conventions.flatMap(forms).filter((s) => names.includes(countName(s)))
-  return all.map((s, i) => ({ ...s, rivals: all.slice(0, i).filter((other) => other.protocol === s.protocol || s.protocol === 'spans') }))
+  return all.map((s, i) => ({ ...s, starts, rivals: all.slice(0, i).filter((other) => other.protocol === s.protocol || s.protocol === 'spans') }))
 }
 
 // Scope has the matchers for one service, or none for all, and the window of the expression.
@@ -122,41 +119,17 @@ function withoutRivals(s: Source, { service, window }: Scope, offset = ''): stri
 
 export const counted = (s: Source, expr: string) => (s.native ? `histogram_count(${expr})` : expr)
 
-// firstValues are the counts of the series that began within the window, such as that of a service's first error.
-// rate misses them, also with start timestamps, since many SDKs give each series the start of the process.
-// A series that is only new to the server has the requests of weeks. So a series counts only if it has started
-// recently, or if its process had sent other series before.
-function firstValues(s: Source, { service, window }: Scope, ended = false): string {
-  const series = selector(countName(s), service, s.only)
-  const before = `${series}[1h] offset ${window}`
-  const first = `ts_of_first_over_time(${series}[${window}])`
-  const labels = s.labels.join(', ')
-  const start = `start_timestamp(${series})`
-  const starts = ended ? `(${start} or last_over_time(${start}[${window}:5m]))` : start
-  // The timestamps of one export differ by less than a second.
-  return `(${counted(s, `last_over_time(${series}[${window}])`)}
-  unless last_over_time(${before})
-  and (time() - ${starts} < ${window} + 1h
-    or ${first} - 1 > ignoring (${labels})
-    group_left () min without (${labels})
-      (ts_of_first_over_time(${before}) or ${first})))`
-}
+// The mention of start_timestamp() makes the web UI turn on start timestamps.
+const withStarts = (s: Source, expr: string) => (s.starts ? `${expr} # Native deltas need start_timestamp().\n` : expr)
 
 // A Measure gives a number for each series of a source.
 export type Measure = (s: Source, scope: Scope) => string
 
-// perSecond prefers the larger number, since the last value of a new series of native deltas is only a part of its count.
-export const perSecond: Measure = (s, scope) => {
-  const rate = counted(s, `rate(${selector(countName(s), scope.service, s.only)}[${scope.window}])`)
-  return `(${firstValues(s, scope)} / ${scope.window}\n  > ${rate}\n  or ${rate})`
-}
+export const perSecond: Measure = (s, { service, window }) => counted(s, withStarts(s, `rate(${selector(countName(s), service, s.only)}[${window}])`))
 
-// total is exact, since an anchored range is not extrapolated. The increase is the larger number after a restart.
-// It counts the first value of a process that has ended too, but not that of a native histogram.
-export const total: Measure = (s, scope) => {
-  const increase = counted(s, `increase(${selector(countName(s), scope.service, s.only)}[${scope.window}] anchored)`)
-  return `(${firstValues(s, scope, s.native)}\n  > ${increase}\n  or ${increase})`
-}
+// total is exact, since an anchored range is not extrapolated.
+export const total: Measure = (s, { service, window }) =>
+  counted(s, withStarts(s, `increase(${selector(countName(s), service, s.only)}[${window}] anchored)`))
 
 export const requests = (measure: Measure): Measure => (s, scope) => measure(s, scope) + withoutRivals(s, scope)
 
@@ -182,21 +155,10 @@ export const errorShare = (label: string, measure: Measure, sources: Source[], s
 
 export const inSeconds = (s: Source, expr: string) => (s.name.endsWith('_milliseconds') ? `${expr} / 1000` : expr)
 
-// Buckets gives the rate of the buckets that a selector has.
-type Buckets = (series: string, window: string) => string
-
-// withNewSeries counts every new series whole, since old requests have usual durations.
-export const withNewSeries: Buckets = (series, window) =>
-  `((last_over_time(${series}[${window}]) unless ${series} offset ${window}) / ${window}\n  or rate(${series}[${window}]))`
-
-// plainRate reads each bucket once, and is right for native deltas too. It cannot read downsampled data.
-export const plainRate: Buckets = (series, window) =>
-  `rate(${series}[${window}]) # The mention of start_timestamp() makes the web UI turn on start timestamps.\n`
-
 // quantileBy is in seconds.
-export function quantileBy(label: string, quantile: number, s: Source, scope: Scope, buckets: Buckets): string {
+export function quantileBy(label: string, quantile: number, s: Source, scope: Scope): string {
   const { service, window } = scope
-  const recent = buckets(selector(s.native ? s.name : `${s.name}_bucket`, service, s.only), window)
+  const recent = withStarts(s, `rate(${selector(s.native ? s.name : `${s.name}_bucket`, service, s.only)}[${window}])`)
   // The spans of a new service arrive before its SDK's first export, and would get a line of their own.
   const own = recent + withoutRivals(s, scope) + (s.protocol === 'spans' ? withoutRivals(s, { service, window: '2m' }, ' offset -2m') : '')
   const sum = `sum by (${s.native ? label : `${label}, le`}) (\n${rows(s, own, label)}\n)`
@@ -208,7 +170,7 @@ export function quantileBy(label: string, quantile: number, s: Source, scope: Sc
 export const apart = (all: string[]) => (all.length === 1 ? all[0] : all.map((expr, i) => `label_replace(${expr}, "source", "${i}", "", "")`).join('\nor '))
 
 // highestP95 does not merge histograms, since their buckets and units differ.
-export function highestP95(label: string, sources: Source[], scope: Scope, buckets: Buckets): string {
-  const all = apart(sources.map((s) => quantileBy(label, 0.95, s, scope, buckets)))
+export function highestP95(label: string, sources: Source[], scope: Scope): string {
+  const all = apart(sources.map((s) => quantileBy(label, 0.95, s, scope)))
   return sources.length === 1 ? all : `max by (${label}) (${all})`
 }

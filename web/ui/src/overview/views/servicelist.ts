@@ -6,7 +6,7 @@
 // or classic, and s.only has its extra matchers. The helpers from requests.ts write PromQL that works for both kinds.
 
 import { applicationView, styled, type Mapping, type SavedPanel, type Style, type TableColumn } from '../../shared/view'
-import { apart, counted, countName, environmentLabels, errorShare, firstOf, highestP95, inSeconds, overflow, perSecond, plainRate } from './requests'
+import { apart, counted, countName, environmentLabels, errorShare, firstOf, highestP95, inSeconds, overflow, perSecond } from './requests'
 import { requests, selector, sumBy, type Source } from './requests'
 
 // The rates of the table cover the last five minutes of the range.
@@ -73,7 +73,7 @@ export function serviceList(sources: Source[], severalEnvironments: boolean, ove
   const values: [Style, string][] = [
     [{ name: 'State', unit: 'state', below: states.OK, mappings: stateWords }, state(sources)],
     [{ name: 'Error rate', ...errorRateStyle }, errorRate(sources)],
-    [{ name: 'p95', unit: 'seconds' }, byRow(highestP95(stored, sources, now, plainRate), 'max')],
+    [{ name: 'p95', unit: 'seconds' }, byRow(highestP95(stored, sources, now), 'max')],
     [{ name: 'Requests', unit: 'persecond' }, rate()],
   ]
   if (overflows) values.push([{ ...overflowStyle, unit: 'persecond' }, rate(overflow)])
