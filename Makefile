@@ -56,7 +56,7 @@
 #   make soak-redis  long: job queues with kills, random requests beside Redis, planted bugs
 #   make bench-mongo  CPU time of queries beside MongoDB
 #   make soak-mongo  long: random operations beside MongoDB, its tools, planted bugs
-#   make soak-otel  OpenTelemetry's Collector, two SDKs and a Prometheus write to a cluster through kills
+#   make soak-otel  OpenTelemetry's Collector, two SDKs and a Prometheus write through kills and restarts
 #   make soak-kubernetes CONTEXT=kind-varve  the chart in dist/ on that test cluster, which needs
 #                  the image; e2e/kubernetes/doc.go has the steps
 #   make recordings  renew the requests of real senders that tests and benchmarks replay

@@ -22,7 +22,7 @@ import (
 func TestSendersThroughKills(t *testing.T) {
 	requirePrograms(t)
 	const rounds = 36
-	cluster := processtest.NewCluster(t, 3, "--otlp.separate-resources", "--rules.host-alerts")
+	cluster := processtest.NewCluster(t, 3, "--rules.host-alerts")
 	cluster.Start()
 	balancer := &balancer{nodes: cluster.Nodes}
 	tap := newTap(t, balancer)
@@ -35,7 +35,7 @@ func TestSendersThroughKills(t *testing.T) {
 			fleet.startHost(host)
 		}
 	}
-	prometheus := startPrometheus(t, tap.url("prometheus"))
+	prometheus := newPrometheus(t, tap.url("prometheus")).url()
 	fleet.startShop()
 
 	var killed *processtest.Node
@@ -68,7 +68,7 @@ func TestSendersThroughKills(t *testing.T) {
 		fleet.checkDashboards(node, hosts, rounds)
 	}
 	for sender, process := range fleet.processes {
-		if strings.Contains(process.Output(), separateResources) {
+		if strings.Contains(process.Output(), mixedReport) {
 			t.Errorf("%s has logged a report of mixed resources", sender)
 		}
 	}
@@ -125,17 +125,30 @@ func (b *balancer) killInRequest(index int) {
 	b.nodes[index].Kill()
 }
 
-// startPrometheus starts one that scrapes itself and writes to a URL. It returns its own URL.
-func startPrometheus(t *testing.T, to string) string {
-	binary, err := exec.LookPath("prometheus")
-	must(t, err)
-	address := processtest.FreeAddress(t)
-	config := fmt.Sprintf(`
-scrape_configs: [{job_name: prometheus, scrape_interval: 2s, static_configs: [{targets: [%q]}]}]
-remote_write: [{url: %q}]`, address, to+"/api/v1/write")
-	processtest.Start(t, binary, "--config.file="+processtest.File(t, config), "--storage.tsdb.path="+t.TempDir(), "--web.listen-address="+address)
-	return "http://" + address
+// prometheus scrapes itself, and writes to a server.
+type prometheus struct {
+	t                       *testing.T
+	address, config, folder string
+	process                 *processtest.Process
 }
+
+// newPrometheus starts one that writes to a URL.
+func newPrometheus(t *testing.T, to string) *prometheus {
+	p := &prometheus{t: t, address: processtest.FreeAddress(t), folder: t.TempDir()}
+	p.config = processtest.File(t, fmt.Sprintf(`
+scrape_configs: [{job_name: prometheus, scrape_interval: 2s, static_configs: [{targets: [%q]}]}]
+remote_write: [{url: %q}]`, p.address, to+"/api/v1/write"))
+	p.start()
+	return p
+}
+
+func (p *prometheus) start() {
+	binary, err := exec.LookPath("prometheus")
+	must(p.t, err)
+	p.process = processtest.Start(p.t, binary, "--config.file="+p.config, "--storage.tsdb.path="+p.folder, "--web.listen-address="+p.address)
+}
+
+func (p *prometheus) url() string { return "http://" + p.address }
 
 // result is a series of a query's result. A sample is its time and its value.
 type result struct {
@@ -151,9 +164,6 @@ func query(t *testing.T, server, expression string, at time.Time) []result {
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server+"/api/v1/query", strings.NewReader(form.Encode()))
 	must(t, err)
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if strings.Contains(expression, "start_timestamp(") {
-		request.Header.Set("X-Prometheus-Use-Start-Timestamps", "true") // The web UI does the same.
-	}
 	response, err := http.DefaultClient.Do(request)
 	must(t, err)
 	defer response.Body.Close()

@@ -11,11 +11,11 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-const separateResources = "otlp.separate-resources"
+const mixedReport = "gets samples from several sources"
 
 func TestTheCollectorLogsMixedResources(t *testing.T) {
 	requirePrograms(t)
-	node := processtest.NewNode(t)
+	node := processtest.NewNode(t, "--otlp.separate-resources=false")
 	node.Start()
 	node.AwaitReady()
 	fleet := newFleet(t, func(string) string { return node.URL() })
@@ -23,17 +23,17 @@ func TestTheCollectorLogsMixedResources(t *testing.T) {
 	first := fleet.startHost("web-1")
 	second := fleet.startHost("web-2")
 	var warning string
-	processtest.Await(t, "a Collector logs the name of the setting", func() bool {
+	processtest.Await(t, "a Collector logs the report", func() bool {
 		for line := range strings.Lines(first.Output() + second.Output()) {
-			if strings.Contains(line, separateResources) {
+			if strings.Contains(line, mixedReport) {
 				warning = line
 			}
 		}
 		return warning != ""
 	})
 	t.Logf("after %v: %s", time.Since(start).Round(time.Second), warning)
-	if !strings.Contains(warning, "\twarn\t") || !strings.Contains(warning, "host.name") {
-		t.Error("the line is no warning, or does not name host.name")
+	if !strings.Contains(warning, "\twarn\t") || !strings.Contains(warning, "otlp.separate-resources") {
+		t.Error("the line is no warning, or does not name the setting")
 	}
 }
 
@@ -42,7 +42,7 @@ func TestSendersWithAToken(t *testing.T) {
 	requirePrograms(t)
 	const token = "the-token-of-the-test"
 	users := processtest.File(t, "tokens: [{name: senders, scopes: [read, write, admin], token_file: "+processtest.File(t, token)+"}]")
-	node := processtest.NewNode(t, "--"+separateResources, "--web.config.file="+users)
+	node := processtest.NewNode(t, "--web.config.file="+users)
 	fleet := newFleet(t, func(string) string { return node.URL() })
 	fleet.variables = []string{"GRPC=" + node.Listen("--otlp.grpc-listen"), "OTEL_EXPORTER_OTLP_HEADERS=Authorization=Bearer%20" + token}
 	node.Start()

@@ -111,7 +111,7 @@ func (s sentSamples) count() (samples int) {
 	return samples
 }
 
-// compare wants exactly one stored series for each sent one, with the same samples up to its last.
+// compare wants exactly one stored series for each sent one, with the same samples up to its last. A zero may precede them.
 func (s sentSamples) compare(stored []result) error {
 	matches := map[string][]result{}
 	for _, series := range stored {
@@ -125,7 +125,8 @@ func (s sentSamples) compare(stored []result) error {
 		}
 		got := matches[key][0].samples()
 		last := slices.Max(slices.Collect(maps.Keys(want)))
-		maps.DeleteFunc(got, func(millisecond int64, _ float64) bool { return millisecond > last })
+		first := slices.Min(slices.Collect(maps.Keys(want)))
+		maps.DeleteFunc(got, func(millisecond int64, v float64) bool { return millisecond > last || millisecond < first && v == 0 })
 		if !maps.Equal(got, want) {
 			return fmt.Errorf("%s has %v, want %v", key, got, want)
 		}
