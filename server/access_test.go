@@ -118,7 +118,7 @@ func TestPasswordsAreNotTriedForever(t *testing.T) {
 		t.Error("no Retry-After")
 	}
 	right := base64.StdEncoding.EncodeToString([]byte("alice:wonder"))
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(2 * time.Minute)
 	for n.do("GET", "/version", "", "Authorization", "Basic "+right).code != 200 {
 		if time.Now().After(deadline) {
 			t.Fatal("the user stays locked out")

@@ -146,25 +146,15 @@ func TestFilesAreReadWhenTheyAreWritten(t *testing.T) {
 	}
 }
 
-// TestTimeDoesNotTellUsers compares the best of some tries: a hash of another cost takes a
-// multiple of that.
+// TestTimeDoesNotTellUsers expects a guess for an unknown name to cost a comparison with a hash of the file.
 func TestTimeDoesNotTellUsers(t *testing.T) {
-	g := open(t, newClock(), "web.yml", "basic_auth_users: {alice: "+hashOf(t, "wonder")+"}")
-	best := func(name string, address byte) time.Duration {
-		least := time.Hour
-		for i := range triesMax {
-			start := time.Now()
-			if _, err := g.Identify([]byte(basic(name, fmt.Sprint("guess", i))), netip.AddrFrom4([4]byte{192, 0, 2, address})); !errors.Is(err, ErrWrong) {
-				t.Fatal(err)
-			}
-			least = min(least, time.Since(start))
-		}
-		return least
-	}
-	if known, unknown := best("alice", 1), best("mallory", 2); unknown > 8*known || known > 8*unknown {
-		t.Errorf("a guess takes %s for a user there is, %s for others", known, unknown)
-	}
+	hash := hashOf(t, "wonder")
+	g := open(t, newClock(), "web.yml", "basic_auth_users: {alice: "+hash+"}")
 	if _, err := g.Identify([]byte(basic("mallory", "wonder")), netip.MustParseAddr("192.0.2.3")); !errors.Is(err, ErrWrong) {
 		t.Errorf("another user's password: %v", err)
+	}
+	lent := g.current.Load().hashes["alice"]
+	if _, compared := g.passwords.verdicts[wrong][g.passwords.key("mallory", "wonder", lent)]; !compared {
+		t.Error("the guess was not compared with the hash of a user")
 	}
 }

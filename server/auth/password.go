@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
+	"golang.org/x/time/rate"
 )
 
 // Bounds of what passwords may cost. A bcrypt comparison takes some 50 ms of a
@@ -43,7 +44,7 @@ type passwords struct {
 	mu       sync.Mutex
 	verdicts [2]map[[sha256.Size]byte]struct{} // by wrong and right
 	running  map[[sha256.Size]byte]*comparison
-	tries    map[netip.Prefix]bucket
+	tries    map[netip.Prefix]*rate.Limiter
 	forgot   time.Time // when addresses were looked through
 }
 
@@ -54,14 +55,8 @@ type comparison struct {
 	found verdict
 }
 
-// bucket holds the comparisons that an address may still have.
-type bucket struct {
-	left float64
-	at   time.Time
-}
-
 func newPasswords(now func() time.Time) *passwords {
-	p := &passwords{now: now, slot: make(chan struct{}, comparingMax), wait: make(chan struct{}, waitingMax), running: map[[sha256.Size]byte]*comparison{}, tries: map[netip.Prefix]bucket{}}
+	p := &passwords{now: now, slot: make(chan struct{}, comparingMax), wait: make(chan struct{}, waitingMax), running: map[[sha256.Size]byte]*comparison{}, tries: map[netip.Prefix]*rate.Limiter{}}
 	rand.Read(p.salt[:]) // never fails
 	p.verdicts[wrong], p.verdicts[right] = map[[sha256.Size]byte]struct{}{}, map[[sha256.Size]byte]struct{}{}
 	return p
@@ -120,18 +115,16 @@ func (p *passwords) check(user, password, hash string, known bool, from netip.Ad
 func (p *passwords) try(from netip.Addr, check func() bool) verdict {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.takeLocked(from) {
+	now := p.now()
+	tries := p.triesLocked(from, now)
+	if tries.TokensAt(now) < 1 {
 		return busy
 	}
-	if !check() {
-		return wrong
+	if check() {
+		return right
 	}
-	at := network(from)
-	if _, own := p.tries[at]; !own {
-		at = netip.Prefix{}
-	}
-	p.tries[at] = bucket{left: p.tries[at].left + 1, at: p.tries[at].at}
-	return right
+	tries.AllowN(now, 1)
+	return wrong
 }
 
 func (p *passwords) remember(v verdict, key [sha256.Size]byte) {
@@ -158,30 +151,25 @@ func (p *passwords) key(user, password, hash string) [sha256.Size]byte {
 	return sha256.Sum256(text)
 }
 
-// takeLocked takes one comparison from what an address may have; IPv6 networks
-// of 64 bits count as one address.
+// takeLocked takes one comparison from what an address may have.
 func (p *passwords) takeLocked(from netip.Addr) bool {
 	now := p.now()
+	return p.triesLocked(from, now).AllowN(now, 1)
+}
+
+// triesLocked returns the token bucket of an address; IPv6 networks of 64 bits count as one address.
+func (p *passwords) triesLocked(from netip.Addr, now time.Time) *rate.Limiter {
 	at := network(from)
-	b, known := p.tries[at]
-	if !known && len(p.tries) >= addressesMax {
+	if p.tries[at] == nil && len(p.tries) >= addressesMax {
 		p.forgetLocked(now)
 		if len(p.tries) >= addressesMax {
 			at = netip.Prefix{} // all further ones share a bucket
-			b, known = p.tries[at]
 		}
 	}
-	if !known {
-		b = bucket{left: triesMax, at: now}
+	if p.tries[at] == nil {
+		p.tries[at] = rate.NewLimiter(rate.Every(triesEvery), triesMax)
 	}
-	b.left = min(triesMax, b.left+now.Sub(b.at).Seconds()/triesEvery.Seconds())
-	b.at = now
-	ok := b.left >= 1
-	if ok {
-		b.left--
-	}
-	p.tries[at] = b
-	return ok
+	return p.tries[at]
 }
 
 // forgetLocked drops the addresses whose buckets are full again, if that was not
@@ -191,7 +179,7 @@ func (p *passwords) forgetLocked(now time.Time) {
 		return
 	}
 	p.forgot = now
-	maps.DeleteFunc(p.tries, func(_ netip.Prefix, b bucket) bool { return now.Sub(b.at) >= triesMax*triesEvery })
+	maps.DeleteFunc(p.tries, func(_ netip.Prefix, tries *rate.Limiter) bool { return tries.TokensAt(now) >= triesMax })
 }
 
 func network(a netip.Addr) netip.Prefix {
