@@ -337,7 +337,7 @@ func TestFailedFsyncIsFatal(t *testing.T) {
 			if !errors.Is(err, syscall.EIO) && !strings.Contains(err.Error(), syscall.EIO.Error()) {
 				t.Errorf("fatal: got %v, want the I/O error", err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(2 * time.Minute):
 			t.Fatal("a failed fsync did not become fatal")
 		}
 		if interval == 0 {

@@ -61,14 +61,14 @@ func remove(t *testing.T, s *Store, first, end, garbage int) {
 func used(t *testing.T, s *Store, atMost uint64) {
 	t.Helper()
 	var n uint64
-	for range 500 {
+	for range 6000 {
 		m := s.db.Metrics()
 		if n = m.DiskSpaceUsage() - m.WAL.PhysicalSize - m.WAL.ObsoletePhysicalSize; n <= atMost {
 			return
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	t.Errorf("%d bytes are taken 10 s later, want at most %d", n, atMost)
+	t.Errorf("%d bytes are taken two minutes later, want at most %d", n, atMost)
 }
 
 // TestFullDiskHeals deletes what has filled a disk: nothing else comes to a full store

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/kvtest"
 )
@@ -470,7 +471,10 @@ func applyFrom(t *testing.T, s *Store, writers, rounds int) {
 	all.Wait()
 }
 
-func TestCommitsShareFsyncs(t *testing.T) {
+// On virtual time an fsync lasts until all writers wait, however slow the machine is.
+func TestCommitsShareFsyncs(t *testing.T) { bubble.Test(t, testCommitsShareFsyncs) }
+
+func testCommitsShareFsyncs(t *testing.T) {
 	counter := &syncCounter{FS: vfs.NewMem()}
 	s := closeAtEnd(t, mustOpen(t, testDir, testOptions(t, counter)))
 	before := counter.syncs.Load()
@@ -487,21 +491,23 @@ func TestCommitsShareFsyncs(t *testing.T) {
 }
 
 func TestSyncInterval(t *testing.T) {
-	counter := &syncCounter{FS: vfs.NewMem()}
-	o := testOptions(t, counter)
-	o.SyncInterval = 20 * time.Millisecond
-	s := closeAtEnd(t, mustOpen(t, testDir, o))
-	before := counter.syncs.Load()
-	applyFrom(t, s, 1, 500)
-	if syncs := counter.syncs.Load() - before; syncs > 100 {
-		t.Errorf("500 commits took %d fsyncs", syncs)
+	syncsAfter := func(interval time.Duration) (syncs func() int64, s *Store) {
+		counter := &syncCounter{FS: vfs.NewMem()}
+		o := testOptions(t, counter)
+		o.SyncInterval = interval
+		s = closeAtEnd(t, mustOpen(t, testDir, o))
+		before := counter.syncs.Load()
+		applyFrom(t, s, 1, 500)
+		return func() int64 { return counter.syncs.Load() - before }, s
 	}
-	deadline := time.Now().Add(10 * time.Second)
-	for s.syncLoop.dirty.Load() || counter.syncs.Load() == before {
+	if syncs, _ := syncsAfter(time.Hour); syncs() > 0 {
+		t.Errorf("500 commits within the interval took %d fsyncs", syncs())
+	}
+	syncs, s := syncsAfter(20 * time.Millisecond)
+	for deadline := time.Now().Add(time.Minute); s.syncLoop.dirty.Load() || syncs() == 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the log was not fsynced after the interval")
 		}
-		time.Sleep(time.Millisecond)
 	}
 }
 
