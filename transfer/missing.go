@@ -31,7 +31,7 @@ func gapsOf(reply *http.Response) []gap.Gap {
 }
 
 // trailersDropped reports whether a proxy may have dropped the trailers of an answer whose body was read.
-// That takes a server of release 0.6.0 or older, which does not repeat them in the body.
+// The server repeats them in the body, unless the proxy has also dropped the header that asks for that.
 func trailersDropped(reply *http.Response) bool {
 	// An export always has this trailer. A complete remote read has none, so only the header Server tells of
 	// a proxy there: Varve does not send it, and Caddy passes trailers on.

@@ -64,25 +64,17 @@ func (r *retainer) run(ctx context.Context, _ []string) error {
 	return r.try(ctx, c.Common())
 }
 
-// try asks what the settings of the file would remove. Release 0.3.0 can try only their policies.
+// try asks what the settings of the file would remove.
 func (r *retainer) try(ctx context.Context, settings config.Common) error {
 	all, err := settings.Stated()
 	if err != nil {
 		return err
 	}
-	if err = r.ask(ctx, string(all)); err == nil {
-		fmt.Fprintln(r.stderr, "varve: note: this report goes by the file; the server's flags and variables would override it")
-		return nil
-	}
-	if !strings.Contains(err.Error(), "retention policies must be a list") {
+	if err := r.ask(ctx, string(all)); err != nil {
 		return err
 	}
-	fmt.Fprintln(r.stderr, "varve: warning: a node runs an older release, so this report ignores the file's retention.time and retention.size")
-	policies := "[]"
-	if list := settings.Retention.Policies; list != nil && len(*list) > 0 {
-		policies = list.YAML("")
-	}
-	return r.ask(ctx, policies)
+	fmt.Fprintln(r.stderr, "varve: note: this report goes by the file; the server's flags and variables would override it")
+	return nil
 }
 
 func (p *program) retentionCommand() *cobra.Command {

@@ -51,6 +51,4 @@ func TestDryRunTriesAllRetentionSettingsOfTheFile(t *testing.T) {
 	}
 	line := "retention --dry-run --json --config.file=" + file
 	user{t: t}.want(exitOK, line+" --url="+serveVarve(t), `"keep":"2d"`, `"keep":"30d"`, `"limit":5368709120`)
-	older, _ := scripted(t, `400 {"error":"policies:1: retention policies must be a list"}`, `200 {"status":"success","data":{}}`)
-	older.want(exitOK, line, "ignores the file's retention.time")
 }
