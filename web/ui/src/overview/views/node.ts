@@ -96,8 +96,9 @@ function menus(metric: string, nameLabel: string, twin: Labels) {
   const apart = Object.keys(twin)
   const matchers = [`${nameLabel}="$instance"`, ...apart.map((label) => `${labelName(label)}="$${variableName(label)}"`)]
   const variables: Variable[] = [
-    { name: 'instance', label: nameLabel, match: metric },
-    ...apart.map((label, i) => ({ name: variableName(label), label, match: `${metric}{${matchers.slice(0, i + 1).join(', ')}}`, values: [twin[label]] })),
+    { name: 'instance', label: nameLabel, kind: 'label', match: metric },
+    ...apart.map((label, i): Variable => (
+      { name: variableName(label), label, kind: 'label', match: `${metric}{${matchers.slice(0, i + 1).join(', ')}}`, values: [twin[label]] })),
   ]
   return { variables, host: matchers.join(', '), by: `by (${[nameLabel, ...apart].map(labelName).join(', ')})` }
 }
@@ -179,7 +180,7 @@ export function allHosts(apart: string[], withCollectors = false, withJobs = tru
   return {
     from: `now-${jobDays}d`,
     refresh: '30s',
-    variables: [{ name: 'job', label: 'job', match: withCollectors ? loadOfAnyHost : 'node_load1', multiple: true, ...(!withJobs && { hidden: true }) }],
+    variables: [{ name: 'job', label: 'job', kind: 'label', match: withCollectors ? loadOfAnyHost : 'node_load1', multiple: true, ...(!withJobs && { hidden: true }) }],
     panels: [{ title: 'Hosts at the end of the range, worst first', show: 'table', layout: 'columns', link: nodeView, ...styled(columns) }],
   }
 }
