@@ -14,7 +14,6 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/keys/persist"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/kv/txn"
@@ -241,16 +240,6 @@ func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv
 	return member.Leave(ctx, o, store, func(log tsdb.SharedLog) (*tsdb.DB, error) {
 		return openDB(ctx, n, c, store, tsdb.Options{Shared: log})
 	})
-}
-
-// beginFormat gives an empty store its data format. No earlier release has used that store, so a
-// single node with Redis clients begins with the format in which large keys are fast. A member
-// begins with the first format, since older nodes may copy its store.
-func (b *base) beginFormat() error {
-	if b.config.Cluster.On() || b.config.Redis.Listen == "" {
-		return nil
-	}
-	return persist.Extend(b.store)
 }
 
 // dataFormat returns the data format of this node's folder, or 0 if that is not known.

@@ -36,7 +36,7 @@ func (b *base) begin() error {
 		if err := backup.NoteBirth(b.store, b.node.options.Now()); err != nil {
 			return err
 		}
-		return errors.Join(member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent}), b.beginFormat())
+		return member.WriteBeginning(b.store, &member.Beginning{Agent: b.config.Scrape.Forward.Agent})
 	}
 	if !b.config.Scrape.Forward.Agent {
 		return nil

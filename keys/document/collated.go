@@ -58,13 +58,20 @@ func (w *Writer) useCollation(d *declaration) error {
 	if w.definition.foreign != nil {
 		return w.definition.foreign
 	}
-	if err := w.extend("a collation"); err != nil {
-		return err
-	}
 	if !w.definition.collated() {
 		d.Tables = w.store.tables
 	}
 	return nil
+}
+
+// copyCollation stores a copy of the default collation, without which no id can be found. It goes with a
+// collection's first declaration, which may come from a Transaction or another collection.
+func (w *Writer) copyCollation(d declaration) error {
+	row, err := encodeRecord(declaration{Collation: d.Collation, Tables: d.Tables})
+	if err == nil {
+		w.tx.Set(rowKey(w.id, kindCollation), row)
+	}
+	return err
 }
 
 // collated reports whether the collection stores keys of a collation.

@@ -1,7 +1,6 @@
 package document
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,48 +9,12 @@ import (
 	"github.com/varve-db/varve/keys/document/value"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
-	"github.com/varve-db/varve/kv/memkv"
 )
 
 const withoutCase = "{'locale':'en','strength':2}"
 
-func TestNewRowsWaitForTheClusterAndMarkTheStore(t *testing.T) {
-	setSchema := func(s Schema) func(*fixture) error {
-		return func(f *fixture) error {
-			_, err := f.SetSchema(t.Context(), users, s)
-			return err
-		}
-	}
-	for name, write := range map[string]func(*fixture) error{
-		"default":    func(f *fixture) error { return f.CreateWith(t.Context(), "app.other", parse(withoutCase), nil) },
-		"index":      func(f *fixture) error { return f.createIndex("{'key':{'b':1},'collation':"+withoutCase+"}", true) },
-		"hidden":     func(f *fixture) error { return f.createIndex("{'key':{'b':1},'hidden':true}", true) },
-		"long id":    func(f *fixture) error { return f.refused("{'_id':'" + strings.Repeat("x", 5000) + "'}") },
-		"long entry": func(f *fixture) error { return f.refused("{'a':'" + strings.Repeat("x", 40000) + "'}") },
-		"long build": func(f *fixture) error { return f.createIndex("{'key':{'long':1}}", true) },
-		"off":        setSchema(Schema{Off: true}),
-		"pattern":    setSchema(Schema{Validator: parse("{'a':{'$regex':'^(?!y)'}}")}),
-		"migration":  setSchema(Schema{Migration: parseAll("{'$set':{'b':{'$sin':1}}}")}),
-		"hide": func(f *fixture) error {
-			_, err := f.SetHidden(t.Context(), users, parseValue("'a_1'"), true)
-			return err
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			older := errors.New("a node runs an older version")
-			f := fixtureOn(t, memkv.New(memkv.Options{}), Options{MayExtend: func() error { return older }})
-			must(t, f.createIndex("{'key':{'a':1},'collation':{'locale':'simple'},'storageEngine':{}}", true))
-			f.insert(parse("{'a':'x','long':%q}", strings.Repeat("x", 40000)))
-			wantCode(t, write(f), value.NotImplemented)
-			_, err := f.base.Get([]byte(keyspace.DocumentsExtendedKey))
-			wantEqual(t, "unmarked", errors.Is(err, kv.ErrNotFound), true)
-			older = nil
-			must(t, write(f))
-			_, err = f.base.Get([]byte(keyspace.DocumentsExtendedKey))
-			must(t, err)
-			f.checkEachRow()
-		})
-	}
+func TestTheMarkerOfAnEarlierReleaseIsNoDamage(t *testing.T) {
+	must(t, CheckRow([]byte(keyspace.DocumentsExtendedKey), nil))
 }
 
 func (f *fixture) checkEachRow() {

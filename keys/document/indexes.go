@@ -106,11 +106,6 @@ func (w *Writer) addIndex(d *declaration, x *index) (string, error) {
 			return "", err
 		}
 	}
-	if x.Hidden {
-		if err := w.extend("a hidden index"); err != nil {
-			return "", err
-		}
-	}
 	d.LastIndex++
 	declared := declaredIndex{ID: d.LastIndex, Index: x.Index}
 	if w.state.documents > 0 {
@@ -205,9 +200,6 @@ func (s *Store) SetHidden(ctx context.Context, name string, which bson.RawValue,
 		was = d.Indexes[at].Hidden
 		if was == hidden {
 			return nil
-		}
-		if err := w.extend("a hidden index"); err != nil {
-			return err
 		}
 		d.Indexes[at].Hidden = hidden
 		return w.declare(d)

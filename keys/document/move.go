@@ -72,7 +72,6 @@ func (m *Mover) Open(_ context.Context, fence kv.Store, u unit.Unit) (unit.Sourc
 	if err != nil {
 		return nil, err
 	}
-	rows.Add(spanOf([]byte(keyspace.DocumentsExtendedKey)))
 	rows.Add(spanOf([]byte{keyspace.Documents, kindDoors}))
 	rows.Add(spanOf(departuresOf(u.Name.Name)))
 	return &leaving{Copy: rows, store: m.store, fence: fence, database: u.Name.Name}, nil
@@ -202,10 +201,8 @@ func (a *arriving) take(tx *txn.Tx, op kv.Op) (err error) {
 	switch {
 	case len(op.Key) < 2:
 		return errors.New("a row of a moving database has no kind")
-	case string(op.Key) == keyspace.DocumentsExtendedKey:
-		if op.Kind != kv.OpSet { // other databases here may need it
-			return nil
-		}
+	case string(op.Key) == keyspace.DocumentsExtendedKey: // A shard of release 0.9.0 sends it.
+		return nil
 	case op.Key[1] == kindDoors:
 		return a.takeForDoor(tx, op)
 	case op.Key[1] == kindDeparture: // Later ones get higher numbers, whatever this shard's clock says.

@@ -17,7 +17,7 @@ import (
 
 // The rows of the family, numbers in keys big-endian:
 //
-//	J | 'e'                                   nothing: extend.go
+//	J | 'e'                                   nothing: a marker of earlier releases
 //	J | 'f' | database | 0 | number u64       a drop or a rename: departures.go
 //	J | 'g' | id u64                          a dropped collection: u64 time in ms
 //	J | 'l'                                   u64 last id
@@ -156,7 +156,7 @@ func CheckRow(key, row []byte) (err error) {
 	case key[1] == kindDeparture:
 		err = decodeRecord(row, &departure{})
 	case string(key) == keyspace.DocumentsExtendedKey && len(row) > 0:
-		err = fmt.Errorf("%w: the marker of format 7 is not empty", kv.ErrCorrupt)
+		err = fmt.Errorf("%w: the marker of an earlier release is not empty", kv.ErrCorrupt)
 	case key[1] == kindCollection:
 		err = checkCollectionRow(key[prefixBytes], key[prefixBytes+1:], row)
 	}

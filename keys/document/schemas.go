@@ -124,11 +124,6 @@ func (w *Writer) addSchema(d *declaration, given Schema, migration *schema.Migra
 			return err
 		}
 	}
-	if next.extended() {
-		if err := w.extend("this schema"); err != nil {
-			return err
-		}
-	}
 	row, err := encodeRecord(next)
 	if err != nil {
 		return err

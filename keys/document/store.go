@@ -62,8 +62,6 @@ type Options struct {
 	Units *unit.Catalog
 	// Everywhere is List in a cluster, which asks ListHere on each shard. It may be nil.
 	Everywhere func(ctx context.Context, database string) ([]Collection, error)
-	// MayExtend returns an error while a node of the cluster cannot read format 7. It may be nil.
-	MayExtend func() error
 }
 
 // Store holds the collections of a node.

@@ -164,8 +164,8 @@ func (w *Writer) committed() {
 
 // declare replaces the definition.
 func (w *Writer) declare(d declaration) error {
-	if w.definition == emptyDefinition {
-		if err := w.extendForFirst(d); err != nil {
+	if w.definition == emptyDefinition && d.Collation != nil {
+		if err := w.copyCollation(d); err != nil {
 			return err
 		}
 	}

@@ -65,11 +65,6 @@ func (w *Writer) replace(id []byte, before bson.Raw, after Document) error {
 	if err := w.claimDocument(id, before == nil); err != nil {
 		return err
 	}
-	if _, given := value.First(after.Body); before == nil && len(given.Data) > shortIDBytesMax {
-		if err := w.extend("an _id of more than 4 KiB"); err != nil {
-			return err
-		}
-	}
 	if w.edits == nil {
 		w.edits = make([]indexEdit, len(w.definition.indexes))
 	}
@@ -128,8 +123,8 @@ func (w *Writer) prepare(e *indexEdit, x *index, id []byte, before, after bson.R
 	if err := e.after.CheckTexts(); err != nil && len(e.added) > 0 {
 		return value.At(err, "index "+x.Name)
 	}
-	if err := w.extendForEntries(e.added, id); err != nil || !x.Unique {
-		return err
+	if !x.Unique {
+		return nil
 	}
 	for _, entry := range e.added {
 		w.scratch.key, _ = x.appendRow(append(w.scratch.key[:0], e.prefix...), entry, id)

@@ -63,7 +63,6 @@ func TestPowerCuts(t *testing.T) {
 		files, promised := fault.NewCrashableFS(), int64(0)
 		o := Options{Policies: []Policy{{Durability: durability}, {Durability: durability}}, SegmentBytes: 4 << 10, Counters: &Counters{}}
 		o.largeElements = 1
-		o.extended = true
 		var tails [][]byte
 		for round := range seeds.Count(t, "VARVE_POWER_CUTS", 6, 1000) + 1 {
 			passed := t.Run(fmt.Sprint(durability, round), func(t *testing.T) {

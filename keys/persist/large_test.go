@@ -52,7 +52,7 @@ func shuffleLocked(s *Set, r *rand.Rand) {
 
 func TestInterruptedCheckpointsRenameAndTrimOnce(t *testing.T) {
 	store, r := memkv.New(memkv.Options{}), rand.New(rand.NewPCG(seeds.Of(t), 0))
-	o := Options{Now: frozenClock, largeElements: 2, extended: true, Counters: &Counters{}, Policies: make([]Policy, 1)}
+	o := Options{Now: frozenClock, largeElements: 2, Counters: &Counters{}, Policies: make([]Policy, 1)}
 	digest := func() uint64 {
 		sum, err := Digest(t.Context(), store, func(int) error { return nil })
 		must(t, err)
@@ -91,36 +91,21 @@ func TestInterruptedCheckpointsRenameAndTrimOnce(t *testing.T) {
 
 func TestLargeKeysCostLittleLog(t *testing.T) {
 	list := "RPUSH k" + counting(20_000)
-	const six, seven = keyspace.ExtendedKey, keyspace.DocumentsExtendedKey
-	for _, c := range []struct {
-		fill, command, marker string
-		refused, slow         bool
-	}{
-		{fill: "HSET k f v", command: "RENAME k j"},
-		{fill: list, command: "LTRIM k 0 9"},
-		{fill: list, command: "LTRIM k 0 9999", slow: true},
-		{fill: list, command: "RENAME k j", slow: true},
-		{fill: list, command: "LTRIM k 0 9999", marker: six},
-		{fill: list, command: "RENAMENX k j", marker: seven},
-		{fill: list, command: "RENAME k j", marker: seven, refused: true, slow: true},
-		{fill: "SETBIT k 8000000 1", command: "RENAME k a-longer-name", marker: six},
+	for _, c := range []struct{ fill, command string }{
+		{"HSET k f v", "RENAME k j"},
+		{list, "LTRIM k 0 9"},
+		{list, "LTRIM k 0 9999"},
+		{list, "RENAME k j"},
+		{list, "RENAMENX k j"},
+		{"SETBIT k 8000000 1", "RENAME k a-longer-name"},
 	} {
 		store, o := memkv.New(memkv.Options{}), Options{Counters: &Counters{}}
-		if c.refused {
-			o.MayExtend = func() error { return errRefused }
-		}
-		if c.marker != "" {
-			var b kv.Batch
-			b.Set([]byte(c.marker), nil)
-			must(t, store.Apply(&b, kv.Sync))
-		}
 		s := openSet(t, store, o)
 		do(t, s, 0, c.fill)
 		logged := -o.Counters.LoggedBytes.Load()
 		do(t, s, 0, c.command)
-		logged += o.Counters.LoggedBytes.Load()
-		if _, err := store.Get([]byte(six)); (err == nil) != (c.marker != "" && !c.refused) || logged > 500 != c.slow {
-			t.Errorf("%s: %d bytes of log; the marker of format 6: %v", c.command, logged, err)
+		if logged += o.Counters.LoggedBytes.Load(); logged > 500 {
+			t.Errorf("%s: %d bytes of log", c.command, logged)
 		}
 		do(t, s, 0, "APPEND a-longer-name x")
 		before := digests(t, s)
@@ -128,6 +113,10 @@ func TestLargeKeysCostLittleLog(t *testing.T) {
 			t.Errorf("%s: the keys differ after a restart", c.command)
 		}
 	}
+}
+
+func TestTheMarkerOfAnEarlierReleaseIsNoDamage(t *testing.T) {
+	must(t, CheckRow([]byte(keyspace.ExtendedKey), nil))
 }
 
 // heldStore lets checkpoints wait until release is closed.

@@ -162,7 +162,7 @@ func (s *Set) newDatabase(at location, p Policy) (*database, error) {
 	listed := at.id == namedID && at.name != clusterKeyspace
 	d.db = redisdb.New(redisdb.Options{
 		HashSeed: o.Random(), NoEffects: p.Durability == None, Ordered: listed, Damaged: o.damaged,
-		Extend: s.extend, Extended: s.extended, LargeElements: o.largeElements,
+		LargeElements: o.largeElements,
 	})
 	if p.Durability == None {
 		return d, nil

@@ -62,9 +62,6 @@ type Options struct {
 	SegmentBytes int64
 	// Replicas is nil on a single node.
 	Replicas Replicas
-	// MayExtend returns an error while a node cannot read format 6. It is called under the lock.
-	// Nil: all can.
-	MayExtend func() error
 	// TailFiles are two empty files, with which EverySec on a single node survives the death of
 	// the process: see journal.Tail and Recover. Without them that is like a power cut.
 	TailFiles [2]io.WriterAt
@@ -80,8 +77,7 @@ type Options struct {
 	repairs repairQueue // of the Set that checkpoints
 	disk    kv.Disk     // takes doubted rows; nil in Digest
 
-	largeElements int  // see redisdb.Options; tests lower it
-	extended      bool // tests begin as if a command had asked for format 6
+	largeElements int // see redisdb.Options; tests lower it
 }
 
 func (o Options) withDefaults() Options {
@@ -120,7 +116,6 @@ type Set struct {
 	status  atomic.Pointer[[]Keyspace]
 	savedAt atomic.Int64 // Unix milliseconds
 
-	extension extension
 	inherited *inheritance
 
 	stop    context.CancelCauseFunc
@@ -161,7 +156,6 @@ func open(store kv.Store, o Options) (*Set, error) {
 	}
 	o.disk = store.Disk()
 	s := &Set{options: o, store: store, loaded: make(chan struct{})}
-	s.extension.wanted.Store(o.extended)
 	err := s.inherit()
 	last := s.inherited.log
 	s.options.repairs = make(repairQueue, repairsMax)

@@ -39,7 +39,7 @@ func randomCommand(r *rand.Rand) string {
 
 func TestRestartsKeepEverything(t *testing.T) {
 	r, store := rand.New(rand.NewPCG(seeds.Of(t), 0)), memkv.New(memkv.Options{})
-	o := Options{Policies: []Policy{{}, {Durability: Always}, {}}, SegmentBytes: 16 << 10, Counters: &Counters{}, largeElements: 8, extended: true}
+	o := Options{Policies: []Policy{{}, {Durability: Always}, {}}, SegmentBytes: 16 << 10, Counters: &Counters{}, largeElements: 8}
 	for range seeds.Count(t, "VARVE_RESTARTS", 10, 500) {
 		s := openSet(t, store, o)
 		for range 300 {

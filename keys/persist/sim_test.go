@@ -55,7 +55,7 @@ func (c *trial) start(id sim.Identity) (sim.Node, error) {
 	n := &simNode{Host: host, end: end}
 	n.running.Go(func() {
 		for sleep.For(ctx, 100*time.Millisecond) {
-			o := Options{Policies: make([]Policy, 2), SegmentBytes: 2 << 10, Counters: &c.counters, largeElements: 1, extended: true}
+			o := Options{Policies: make([]Policy, 2), SegmentBytes: 2 << 10, Counters: &c.counters, largeElements: 1}
 			if c.terms.Load()%2 == 1 {
 				o.Policies = []Policy{dropsEveryKey, dropsEveryKey}
 			}

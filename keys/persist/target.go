@@ -17,11 +17,9 @@ func (s *Set) openLog(ctx context.Context, last journal.Segment) error {
 	}
 	store := storeTarget{s.store}
 	s.target = logTarget{set: s, next: store}
-	s.extension.target = store
 	switch {
 	case o.Replicas != nil:
 		s.target.next = replicatedTarget(func(b *kv.Batch) error { return o.Replicas.Commit(ctx, b) })
-		s.extension.target = s.target.next
 	case o.TailFiles[0] != nil:
 		var b kv.Batch
 		if last.End == 0 {
@@ -53,9 +51,6 @@ func (t logTarget) Write(b *kv.Batch) error {
 	s := t.set
 	if s.logBytes() >= s.options.SegmentBytes {
 		sleep.Wake(s.backlog.due)
-	}
-	if err := s.extension.store(); err != nil {
-		return t.failed(err)
 	}
 	if err := t.next.Write(b); err != nil {
 		return t.failed(err)

@@ -49,14 +49,6 @@ func (db *DB) writeBits(e *entry, offset, width int, n uint64) bool {
 	return true
 }
 
-// mayWriteBits reports whether the command may go on to write the bits before end.
-func (r *request) mayWriteBits(end int) bool {
-	if end > 8*effect.StringBytesMax {
-		r.checkNewForm("a bitmap of more than 2^29 bits")
-	}
-	return !r.failed()
-}
-
 func getbit(r *request) {
 	offset, e := r.bitOffset(2, 1, false), r.readString(r.args[1])
 	r.Int(int64(readBits(e.payload(), offset, 1)))
@@ -67,7 +59,7 @@ func setbit(r *request) {
 	r.failIf(!r.is(3, "0") && !r.is(3, "1"), "ERR bit is not an integer or out of range")
 	e := r.lookupString(r.args[1])
 	r.Int(int64(readBits(e.payload(), offset, 1)))
-	if r.mayWriteBits(offset+1) && r.db.writeBits(&e, offset, 1, uint64(r.args[3][0]-'0')) {
+	if !r.failed() && r.db.writeBits(&e, offset, 1, uint64(r.args[3][0]-'0')) {
 		r.db.announce('$', "setbit", e.key)
 	}
 }
@@ -233,7 +225,7 @@ func bitfield(r *request) {
 	if !writes {
 		r.countRead(&e)
 	}
-	if r.expect(&e, effect.String); !r.mayWriteBits(end) {
+	if r.expect(&e, effect.String); r.failed() {
 		return
 	}
 	r.Array(len(fields))

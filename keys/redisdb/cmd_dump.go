@@ -97,7 +97,6 @@ func restore(r *request) {
 	if expires != 0 {
 		expires = r.positiveExpiry(2, o.unit)
 	}
-	r.checkFormat(value, c)
 	if r.OK(); r.failed() || expires != 0 && expires <= r.now() {
 		if c != nil {
 			c.release()
@@ -133,10 +132,7 @@ func (r *request) restorePiece(e *entry) {
 		behind := piece.stream.last.less(c.stream.last) || piece.len() > 0 && !c.stream.last.less(piece.firstID())
 		r.failIf(behind, "ERR the IDs of the payload do not follow those of the stream")
 	}
-	if size := len(e.payload()) + len(text); size > effect.StringBytesMax && !r.failIf(size > effect.BitmapBytesMax, errStringSize) {
-		r.checkNewForm("a string above 64 MiB")
-	}
-	r.checkFormat(nil, piece)
+	r.failIf(len(e.payload())+len(text) > effect.BitmapBytesMax, errStringSize)
 	if piece != nil {
 		piece.release()
 	}

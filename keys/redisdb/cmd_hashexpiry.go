@@ -42,14 +42,6 @@ func (r *request) fieldList(first, stride int, option func(i int) (last int)) (f
 	return fields
 }
 
-// mayExpireAt reports whether the command may go on. A time in the future is stored, which every node has to understand.
-func (r *request) mayExpireAt(at int64) bool {
-	if at > r.now() {
-		r.checkNewForm("expiry of hash fields")
-	}
-	return !r.failed()
-}
-
 // expireField gives a field a deadline, or deletes it if that has come. It returns the event.
 func (r *request) expireField(c *collection, field []byte, at int64) (event string) {
 	if at <= r.now() {
@@ -70,7 +62,7 @@ func hexpire(unit timeUnit) func(*request) {
 			return i
 		})
 		r.checkCondition(condition)
-		if c.exists() && !r.mayExpireAt(at) {
+		if c.exists() && r.failed() {
 			return
 		}
 		r.Array(len(fields))
@@ -136,7 +128,7 @@ func hpersist(r *request) {
 
 func hgetdel(r *request) {
 	c := r.readCollection(r.args[1], effect.Hash)
-	r.getFields(c, r.fieldList(2, 1, nil), 0, func(field []byte) string { return r.expireField(c, field, 0) })
+	r.getFields(c, r.fieldList(2, 1, nil), func(field []byte) string { return r.expireField(c, field, 0) })
 }
 
 func hgetex(r *request) {
@@ -150,7 +142,7 @@ func hgetex(r *request) {
 	if o.timeAt != 0 {
 		at = r.expiry(o.timeAt, o.unit, 0)
 	}
-	r.getFields(c, fields, at, func(field []byte) string {
+	r.getFields(c, fields, func(field []byte) string {
 		switch {
 		case o.timeAt != 0:
 			return r.expireField(c, field, at)
@@ -162,8 +154,7 @@ func hgetex(r *request) {
 }
 
 // getFields replies with each field, and then lets change work on it, which returns an event or "".
-// At is the deadline that change gives, or 0.
-func (r *request) getFields(c *collection, fields [][]byte, at int64, change func(field []byte) string) {
+func (r *request) getFields(c *collection, fields [][]byte, change func(field []byte) string) {
 	size := 0
 	for _, field := range fields {
 		size += len(c.get(field)) + bulkFramingBytes
@@ -172,7 +163,7 @@ func (r *request) getFields(c *collection, fields [][]byte, at int64, change fun
 	if !r.failIf(size+r.replyBytes() > repeatedBytesMax, errReplySize) {
 		r.Reserve(size)
 	}
-	if !r.checkReply() || c.exists() && !r.mayExpireAt(at) {
+	if !r.checkReply() || c.exists() && r.failed() {
 		return
 	}
 	event := ""
@@ -225,7 +216,7 @@ func hsetex(r *request) {
 	for i := 0; i < len(pairs) && !skip && (o.fieldsAbsent || o.fieldsPresent); i += 2 {
 		skip = (c.get(pairs[i]) == nil) == o.fieldsPresent
 	}
-	if !r.flag(!skip && r.mayExpireAt(at)) {
+	if !r.flag(!skip) {
 		return
 	}
 	c = r.ensure(c, r.args[1], effect.Hash)

@@ -34,11 +34,7 @@ type Options struct {
 	Ordered bool
 	// Damaged learns of each stored row that cannot be loaded. The key may be nil.
 	Damaged func(key []byte, err error)
-	// Extend answers DB.Extend. Nil allows it.
-	Extend func() error
-	// Extended reports whether the store has format 6 already. Nil: it has.
-	Extended func() bool
-	// LargeElements is the size from which renames and trims use format 6, if the store has it. The default is 8192.
+	// LargeElements is the size from which a rename or trim is logged as one effect. The default is 8192.
 	LargeElements int
 }
 
@@ -115,19 +111,6 @@ func (db *DB) Close() { db.clear() }
 
 // SetHooks replaces the hooks.
 func (db *DB) SetHooks(hooks Hooks) { db.hooks = hooks }
-
-// Extend precedes a change whose effects or rows need format 6. After nil, older versions cannot
-// open the store. The error names a node that runs one, and the caller refuses. A command that
-// 0.2.0 has served must not call Extend: it asks extended, and otherwise makes older effects.
-func (db *DB) Extend() error {
-	if db.options.Extend == nil {
-		return nil
-	}
-	return db.options.Extend()
-}
-
-// extended reports whether a command may use the effects of format 6 without raising the format.
-func (db *DB) extended() bool { return db.options.Extended == nil || db.options.Extended() }
 
 // Exists reports whether a key exists, after expiring it if it is due.
 func (db *DB) Exists(key []byte, stamp Stamp) bool {

@@ -108,19 +108,6 @@ func TestFieldsOnDiskExpire(t *testing.T) {
 	}
 }
 
-func TestDeadlinesWaitForAllNodes(t *testing.T) {
-	s := newSession(t, Options{Extend: func() error { return errors.New("n2 is old") }})
-	const refusal = " -> -ERR expiry of hash fields is not available yet: n2 is old\n"
-	s.script("hsetex h fields 2 a 1 b 2\nhexpire h 9 fields 1 a" + refusal + "hgetex h ex 9 fields 1 a" + refusal +
-		"hsetex g ex 9 fields 1 a 1" + refusal + "hexpire h 0 fields 1 b -> *1 :2\nhttl h fields 1 a -> *1 :-1")
-	source := newSession(t, Options{})
-	source.script("hsetex g ex 9 fields 1 a 1")
-	batch, err := source.Export(nil, []byte("g"), source.Stamp)
-	if must(t, err); s.Import(batch, 0, s.Stamp) == nil || strings.Contains(string(s.TakeEffects()), deadlineMark) {
-		t.Error("a deadline was stored")
-	}
-}
-
 func TestTheCellOfADeadline(t *testing.T) {
 	s := newSession(t, Options{})
 	s.script("hsetex h pxat 16777216 fields 1 f v")

@@ -234,10 +234,9 @@ func (c *collection) logWhole(key []byte, expires int64) {
 	}
 }
 
-// rename gives the value of an existing key to an absent one. The value is logged anew if it is
-// small, or if the store lacks format 6.
+// rename gives the value of an existing key to an absent one. The value is logged anew if it is small.
 func (db *DB) rename(from, to *entry) {
-	if !db.effects.Muted && db.size(from) >= db.largeBytes() && db.extended() {
+	if !db.effects.Muted && db.size(from) >= db.largeBytes() {
 		db.effects.Append(effect.Rename, to.key, 0, from.key, nil)
 		db.effects.Muted = true
 		defer func() { db.effects.Muted = false }()

@@ -33,24 +33,6 @@ func (r *request) checkEffects(db *DB) {
 		"ERR the transaction or script has written more than the limit of 512 MiB")
 }
 
-// checkNewForm refuses a command that would store what some node of the cluster cannot read.
-func (r *request) checkNewForm(what string) {
-	if r.failed() {
-		return
-	}
-	if err := r.db.Extend(); err != nil {
-		r.fail("ERR " + what + " is not available yet: " + err.Error())
-	}
-}
-
-// extendFor calls Extend if a string or a collection that arrives whole needs it.
-func (db *DB) extendFor(text []byte, c *collection) error {
-	if len(text) > effect.StringBytesMax || c != nil && c.deadlines != nil {
-		return db.Extend()
-	}
-	return nil
-}
-
 func (r *request) checkReaderName(i int) {
 	r.failIf(len(r.args[i]) > readerNameBytesMax, "ERR name of a group or consumer is longer than the limit of 1024 bytes")
 }

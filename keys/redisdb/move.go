@@ -1,7 +1,6 @@
 package redisdb
 
 import (
-	"cmp"
 	"encoding/binary"
 	"fmt"
 
@@ -113,12 +112,12 @@ func (db *DB) setAll(batch []byte) error {
 		}
 		e, expires := db.find(key), int64(binary.LittleEndian.Uint64(value))
 		text, c := r.decodeDump(value[expiryBytes:])
-		switch err := db.extendFor(text, c); {
-		case err != nil, r.failed():
+		switch {
+		case r.failed():
 			if c != nil {
 				c.release()
 			}
-			return cmp.Or(err, fmt.Errorf("%w: key %.64q: %s", effect.ErrCorrupt, key, r.refusal))
+			return fmt.Errorf("%w: key %.64q: %s", effect.ErrCorrupt, key, r.refusal)
 		case c != nil:
 			db.attach(&e, c, expires)
 		default:

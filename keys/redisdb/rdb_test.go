@@ -3,7 +3,6 @@ package redisdb
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"hash/crc64"
 	"os"
 	"strings"
@@ -69,13 +68,6 @@ func TestDumpHasTheOldestVersion(t *testing.T) {
 	}
 }
 
-func TestRestoreOfExpiringFieldsWaitsForAllNodes(t *testing.T) {
-	s := newSession(t, Options{Extend: func() error { return errors.New("n2 is older") }})
-	s.restoreExpecting("n2 is older", "h", recordedPayloads(t)["valkey-9.1/timed"])
-	s.script("exists h -> :0")
-	s.drain()
-}
-
 func TestRestoreAppendsPieces(t *testing.T) {
 	s := newSession(t, Options{})
 	s.script(everyType + "\nxadd later 5 f v")
@@ -92,11 +84,8 @@ func TestRestoreAppendsPieces(t *testing.T) {
 }
 
 func TestPiecesMakeALargeBitmap(t *testing.T) {
-	older := errors.New("n2 is older")
-	s := newSession(t, Options{Extend: func() error { return older }})
+	s := newSession(t, Options{})
 	s.script("setbit b 536870911 1\nset piece x")
-	s.restoreExpecting("n2 is older", "b", s.dump("piece"), "append")
-	older = nil
 	s.restoreExpecting("+OK", "b", s.dump("piece"), "append")
 	s.script("getrange b 67108864 -1 -> x")
 }

@@ -52,16 +52,6 @@ func (r *request) checkRestored(c *collection) {
 	r.failIf(c.empty() || c.deadlines != nil && c.deadlines.orphans > 0 && !c.exists(), errMalformed)
 }
 
-// checkFormat refuses a value that an older node of the cluster could not store.
-func (r *request) checkFormat(text []byte, c *collection) {
-	if r.failed() {
-		return
-	}
-	if err := r.db.extendFor(text, c); err != nil {
-		r.fail("ERR fields that expire and strings above 64 MiB cannot be stored yet: " + err.Error())
-	}
-}
-
 func (r *request) restoreElement(c *collection, e *rdb.Element) bool {
 	const elementBytesMax = 128 << 20 // no request can bring more
 	if r.failIf(e.Size() > elementBytesMax, "ERR an element of the payload is larger than the limit of 128 MiB") {

@@ -1,7 +1,6 @@
 package redisdb
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -33,12 +32,6 @@ func TestSmallCollectionsComeInOrderAndInOnePage(t *testing.T) {
 
 //test:unraced
 func TestLargeBitmaps(t *testing.T) {
-	old := newSession(t, Options{Extend: func() error { return errors.New("n2 is old") }})
-	old.script(`
-		setbit b 536870912 1 -> -ERR a bitmap of more than 2^29 bits is not available yet: n2 is old
-		bitfield b set u8 0 1 set u8 536870905 1 -> -ERR a bitmap of more than ...
-		getbit b 4294967295 -> :0
-		exists b -> :0`)
 	bit := 1<<32 - 1
 	if !seeds.Long() {
 		bit = 1 << 29

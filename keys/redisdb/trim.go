@@ -21,8 +21,8 @@ func (c *collection) cutRange(from, to int) {
 		return
 	}
 	c.unpack()
-	relog := db.effects.Muted || c.leavesLittle(from, to) // That needs no format 6.
-	if !relog && !db.extended() || scored && !c.index.Hide(c.wasTrimmed) {
+	relog := db.effects.Muted || c.leavesLittle(from, to)
+	if scored && !c.index.Hide(c.wasTrimmed) {
 		c.deleteRange(from, to)
 		return
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/valyala/fasthttp"
 
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/keys/api/documents"
 	"github.com/varve-db/varve/keys/document"
 	"github.com/varve-db/varve/query/watch"
@@ -30,7 +29,6 @@ func (v *values) documentsPart() (store *document.Store, _ part.Part) {
 		options.Everywhere = func(ctx context.Context, database string) ([]document.Collection, error) {
 			return v.placer.Collections(ctx, store, database)
 		}
-		options.MayExtend = feature.ExtendedDocuments.Bind(v.cluster.Member.Use)
 	}
 	store = document.New(v.transactions, options)
 	h := documents.New(store, documents.Options{

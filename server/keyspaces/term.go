@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/strong"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/keys/api/redis"
 	"github.com/varve-db/varve/keys/crdt"
@@ -206,7 +205,6 @@ func (s *Service) beginTerm(ctx context.Context) (t *Term, err error) {
 			return nil, err
 		}
 		options.Replicas = t.lead
-		options.MayExtend = feature.ExtendedKeys.Bind(o.Member.Use)
 		t.rows = o.Member.Rows().Lease()
 		store = t.rows
 	} else {

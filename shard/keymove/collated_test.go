@@ -6,10 +6,9 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/keys/document"
 	"github.com/varve-db/varve/keys/document/value"
-	"github.com/varve-db/varve/kv/keyspace"
 )
 
-func TestADatabaseTakesItsCollationAndFormatAlong(t *testing.T) {
+func TestADatabaseTakesItsCollationAlong(t *testing.T) {
 	withWorld(t, func(w *world) {
 		here := w.shards[1].lead().documents
 		w.must(here.CreateWith(w.ctx, "d.c", value.Field("locale", value.String("en")).Data, nil))
@@ -19,8 +18,6 @@ func TestADatabaseTakesItsCollationAndFormatAlong(t *testing.T) {
 		w.awaitRest()
 		there := w.shards[2].lead()
 		_, err = there.documents.Get(w.ctx, "d.c", value.ToRaw(value.String("e\u0301")))
-		w.must(err)
-		_, err = there.rows.Get([]byte(keyspace.DocumentsExtendedKey))
 		w.must(err)
 	})
 }

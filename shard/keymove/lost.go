@@ -20,7 +20,7 @@ import (
 // A move takes the record along. It is a row of a kind of its own, which has the slots of an absent row.
 //
 // The first shard cannot list what it has lost by a reset or a restore, since it had all that the map does
-// not name. It records that in a row of the family Node, which needs no later data format.
+// not name. It records that in a row of the family Node.
 
 const lostKind placement.Kind = "lost"
 

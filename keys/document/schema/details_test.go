@@ -81,30 +81,3 @@ func TestMigrationDoesNotBacktrack(t *testing.T) {
 		}
 	}
 }
-
-func TestExtended(t *testing.T) {
-	for definition, want := range map[string]bool{
-		"{'a':{'$regex':'^a+$'},'$jsonSchema':{'properties':{'pattern':{'pattern':'a','format':'email'}}}}": false,
-		"{'$set':{'a':{'$dateToString':{'date':'$a','format':'%Y'}}}}":                                      false,
-
-		"{'$set':{'pattern':'*.txt','regex':'(','a':{'$literal':{'$sin':1}}}}":  false,
-		"{'pattern':'*.txt','$jsonSchema':{'enum':[{'pattern':'*.txt'}]}}":      false,
-		"{'$expr':{'$regexMatch':{'input':'$a','regex':'a(?=b)'}}}":             true,
-		"{'$expr':{'$regexFind':{'input':'$a','regex':{'$literal':'a(?=b)'}}}}": true,
-
-		"{'a':{'$eq':{'$regularExpression':{'pattern':'a++','options':''}}},'b':{'$ne':{'$sin':1}}}": false,
-		"{'$expr':{'$eq':['$a',{'$regularExpression':{'pattern':'a++','options':''}}]}}":             false,
-		"{'$expr':{'$eq':['$a',{'$sin':'$b'}]}}":                                                     true,
-
-		"{'a':{'$regularExpression':{'pattern':'a++','options':''}}}":          true,
-		`{'$jsonSchema':{'properties':{'a':{'pattern':'\\h'}}}}`:               true,
-		"{'$jsonSchema':{'patternProperties':{'(?!a)':{}}}}":                   true,
-		"{'$or':[{'$jsonSchema':{}}]}":                                         true,
-		"{'$expr':{'$sin':'$a'}}":                                              true,
-		"{'$set':{'a':{'$dateFromString':{'dateString':'$a','format':'%Y'}}}}": true,
-	} {
-		if Extended(parse(t, definition)) != want {
-			t.Errorf("Extended(%s) is not %t", definition, want)
-		}
-	}
-}

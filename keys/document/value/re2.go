@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// IsRE2 reports whether Go's regexp takes an expression as it is written. Older releases run no others.
+// IsRE2 reports whether Go's regexp takes an expression as it is written.
 func IsRE2(source, options string) bool {
 	_, err := syntax.Parse(withOptions(source, options), syntax.Perl)
 	return err == nil

@@ -25,9 +25,9 @@ import (
 var ErrCorrupt = errors.New("effects are corrupt")
 
 const (
-	// StringBytesMax is the greatest length of a string value before format 6.
+	// StringBytesMax is the greatest length of a string that is stored in one piece.
 	StringBytesMax = 64 << 20
-	// BitmapBytesMax is the greatest length from format 6 on. A string above StringBytesMax has
+	// BitmapBytesMax is the greatest length of a bitmap. A string above StringBytesMax has
 	// cell rows, so RemoveCollection removes it, also before SetString replaces it.
 	BitmapBytesMax = 512 << 20
 )
@@ -69,8 +69,6 @@ const (
 	SetMeta                        // the metadata named Cell is Value
 	RemoveMeta                     // the metadata named Cell is absent
 	SetKeyCount                    // the keyspace has Number keys
-
-	// The following need format 6.
 
 	Rename       // Key, absent before, has the value and expiry time of the key in Cell, which is absent
 	RemoveCells  // the cells from Cell to Value, both included, are absent
