@@ -80,7 +80,7 @@ func newQuerying(b *base, from readable, ruler *ruling, scraper *scrape.Scraper,
 	q.api, q.engine = newQueryAPI(b.node, c, b.memory, ruler.replayer(), queryapi.Deps{
 		Source: from.source, Scraping: newScraping(scraper), Alertmanagers: ruler.alerts.alertmanagers, Rules: ruler.Report,
 		Leaders: b.common.leaders(ruler), Deleter: outside.Deleter, Undeleted: outside.Undeleted, Archive: outside.Archive,
-		Reads: from.recorder, Views: views.New(b.rows, nil, b.node.options.Now).Queries, Obstructs: b.db.Obstructs,
+		Reads: from.recorder, Views: views.New(b.rows, b.node.options.Now).Queries, Obstructs: b.db.Obstructs,
 		Gaps: queryapi.Gaps{
 			Board: from.gaps.Board(), Tenants: readTenants, Width: c.Storage.PartitionWidth, Retention: from.retention,
 			Await: outside.Gaps.Await,

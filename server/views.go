@@ -4,7 +4,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/front"
@@ -14,11 +13,7 @@ import (
 
 // viewRoutes serves the saved views. Their rows lie beside those of rule groups, in the samples' log of shard 1.
 func viewRoutes(b *base, queries *querying) []api.Route {
-	allow := func() error { return nil } // The store raises its format by itself.
-	if b.common != nil {
-		allow = feature.Views.Bind(b.common.Use)
-	}
-	v := views.Handler{Store: views.New(b.rows, allow, b.node.options.Now), Tenants: b.known, Log: b.node.log}
+	v := views.Handler{Store: views.New(b.rows, b.node.options.Now), Tenants: b.known, Log: b.node.log}
 	v.Caller = func(ctx *fasthttp.RequestCtx) views.Caller {
 		who := front.CallerOf(ctx)
 		return views.Caller{

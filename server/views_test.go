@@ -2,12 +2,9 @@ package server
 
 import (
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/offline"
 	"github.com/varve-db/varve/web/views"
 )
@@ -15,12 +12,6 @@ import (
 func TestViews(t *testing.T) {
 	const path, body = "/api/v1/views/caf%C3%A9%20100%25", `{"from":"now-6h","panels":[{"title":"Up","queries":["up"]}]}`
 	folder := t.TempDir()
-	wantFormat := func(want string) {
-		t.Helper()
-		if got, err := os.ReadFile(filepath.Join(folder, config.StoreFolder, "FORMAT")); !strings.Contains(string(got), `"format":`+want) {
-			t.Errorf("FORMAT is %q, want %s: %v", got, want, err)
-		}
-	}
 	n := startFull(t, folder, nil)
 	n.get("/api/v1/views").want(t, "none", 200, `"views":[]`)
 	n.do("PUT", path, `{"panels":[]}`).want(t, "no panels", 400, "0 panels")
@@ -28,11 +19,9 @@ func TestViews(t *testing.T) {
 	n.do("DELETE", path, "").want(t, "delete nothing", 404, "no such dashboard")
 	n.do("PUT", path, body+strings.Repeat(" ", views.BytesMax)).want(t, "too large", 413, "512")
 	n.do("PUT", path, strings.Replace(body, "up", strings.Repeat("<", views.BytesMax/2), 1)).want(t, "too large when stored", 400, "512")
-	wantFormat("1")
 
 	first := n.do("PUT", path, body)
 	first.want(t, "create", 200, `"name":"café 100%"`)
-	wantFormat("5")
 	n.do("PUT", path, body).want(t, "overwrite without a condition", 412, "If-Match")
 	var read json.RawMessage
 	n.get(path).data(t, &read)

@@ -72,7 +72,7 @@ func (s *Store) importView(ctx context.Context, e Edit, in Import) (action strin
 		if in.DryRun || action == Unchanged {
 			return errNoWrite
 		}
-		return s.allow()
+		return nil
 	})
 	if errors.Is(err, errNoWrite) {
 		return action, nil

@@ -1,9 +1,7 @@
 package views
 
 import (
-	"encoding/json"
 	"errors"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -60,32 +58,6 @@ func TestTheUIDOutlivesAnEditAndARename(t *testing.T) {
 			t.Fatalf("got %+v, %v", v, err)
 		}
 		e.Name = next
-	}
-}
-
-func TestAnOlderReleaseSeesAPlaceholderForWhatItWouldMisread(t *testing.T) {
-	up := []string{"up"}
-	for name, v := range map[string]View{
-		"plain":     {Panels: slices.Repeat([]Panel{{Queries: up, Section: "All"}}, olderPanelsMax)},
-		"panels":    {Panels: slices.Repeat([]Panel{{Queries: up}}, olderPanelsMax+1)},
-		"queries":   {Panels: []Panel{{Queries: slices.Repeat(up, olderQueriesMax+1)}}},
-		"a mean":    {Panels: []Panel{{Queries: up, Styles: []Style{{Reduce: "mean"}}}}},
-		"variables": {Panels: []Panel{{Queries: up}}, Variables: []Variable{{Name: "a", Kind: KindText}}},
-	} {
-		v.Name = name
-		v.Version = 7
-		key := rowKey(3, name)
-		row, err := encode(v)
-		var older View
-		if err := errors.Join(err, json.Unmarshal(row[1:], &older)); err != nil {
-			t.Fatal(err)
-		}
-		if hidden := len(older.Panels) == 1 && older.check() != nil; hidden == (name == "plain") || older.checkPanels() != nil {
-			t.Errorf("%s: an older release reads %+v", name, older.Panels)
-		}
-		if got, err := decode(key, row); err != nil || !reflect.DeepEqual(got, v) || summarize(key, row).Panels != len(v.Panels) {
-			t.Errorf("%s: got %+v, %v", name, got, err)
-		}
 	}
 }
 

@@ -110,7 +110,7 @@ func TestTheBuiltInViewReadsItsMetrics(t *testing.T) {
 		}
 	}
 	want = append(want, metricsOfKubernetes(t)...)
-	got, err := New(memkv.New(memkv.Options{}), nil, nil).Queries(0)
+	got, err := New(memkv.New(memkv.Options{}), nil).Queries(0)
 	slices.Sort(got)
 	slices.Sort(want)
 	if want = slices.Compact(want); err != nil || !slices.Equal(got, want) {

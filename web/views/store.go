@@ -19,15 +19,14 @@ const damagedVersion = 1
 
 // Store keeps the views of all tenants. In a cluster only the leader can edit them.
 type Store struct {
-	rows  kv.Store
-	allow func() error
-	now   func() time.Time
-	turn  chan struct{} // held during an edit, which may wait for other nodes
+	rows kv.Store
+	now  func() time.Time
+	turn chan struct{} // held during an edit, which may wait for other nodes
 }
 
-// New returns a Store. It calls allow before it writes a row, and gives up if that fails.
-func New(rows kv.Store, allow func() error, now func() time.Time) *Store {
-	return &Store{rows: rows, allow: allow, now: now, turn: make(chan struct{}, 1)}
+// New returns a Store.
+func New(rows kv.Store, now func() time.Time) *Store {
+	return &Store{rows: rows, now: now, turn: make(chan struct{}, 1)}
 }
 
 // Entry is what a list says of a view.
@@ -88,10 +87,7 @@ func (s *Store) Put(ctx context.Context, e Edit, v View) (View, error) {
 		if v.UID, err = s.uidAfterPut(e.Tenant, present, v.UID); err != nil {
 			return err
 		}
-		if err := s.stage(e, &v, present.Version, batch); err != nil {
-			return err
-		}
-		return s.allow()
+		return s.stage(e, &v, present.Version, batch)
 	})
 	return v, err
 }

@@ -45,7 +45,7 @@ func newStore(t *testing.T) (*Store, *lagging) {
 	t.Cleanup(func() { _ = rows.Close() })
 	var ticks atomic.Int64
 	now := func() time.Time { return noon.Add(time.Duration(ticks.Add(1)) * time.Millisecond) }
-	return New(rows, func() error { return nil }, now), rows
+	return New(rows, now), rows
 }
 
 func at(name string, version uint64) Edit {
@@ -119,17 +119,6 @@ func TestAFullTenantCanRenameAndOverwrite(t *testing.T) {
 	}
 	if list, err := s.List(3); err != nil || len(list) != PerTenantMax {
 		t.Errorf("%d views, %v", len(list), err)
-	}
-}
-
-func TestNoRowIsWrittenUnlessAllowed(t *testing.T) {
-	s, _ := newStore(t)
-	mixed := errors.New("mixed versions")
-	s.allow = func() error { return mixed }
-	put(t, s, at("a", 0), simple, mixed)
-	put(t, s, at("a", 5), simple, ErrVersion) // A refused edit asks for no permission, which would last.
-	if list, err := s.List(3); err != nil || len(list) != 0 {
-		t.Errorf("%v, %v", list, err)
 	}
 }
 

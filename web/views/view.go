@@ -152,7 +152,7 @@ func Parse(text []byte) (v View, err error) {
 }
 
 func (v *View) check() error {
-	return cmp.Or(v.checkPanels(), v.checkLayouts(), v.checkLooks(), checkVariables(v.Variables), v.checkNoPlaceholder())
+	return cmp.Or(v.checkPanels(), v.checkLayouts(), v.checkLooks(), checkVariables(v.Variables))
 }
 
 func (v *View) checkPanels() error {
@@ -208,7 +208,7 @@ func checkName(name string) error {
 
 // A row is
 //
-//	v | tenant u32 | name bytes  ->  the byte 1, then the storedView in JSON without its name
+//	v | tenant u32 | name bytes  ->  the byte 1, then the View in JSON without its name
 const (
 	prefixBytes = 5
 	format      = 1
@@ -220,7 +220,7 @@ func rowKey(tenant series.TenantID, name string) []byte {
 
 func encode(v View) ([]byte, error) {
 	v.Name = ""
-	body, err := json.Marshal(toStored(v))
+	body, err := json.Marshal(v)
 	return append([]byte{format}, body...), err
 }
 
