@@ -43,7 +43,6 @@
 //   - members: the status of a shard's members
 //   - placement, directory: the map of shards, and a node's copy of it
 //   - clock: the majority's time, where a machine's clock is wrong
-//   - levels: whether all nodes understand a feature
 //   - aside: stores that a node has given up
 //
 // Read members.go first, then roster.go, notes.go and address.go.

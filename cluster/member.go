@@ -45,7 +45,7 @@ type Node struct {
 	Address string `json:"wire"`           // of its wire port, as others dial it
 	HTTP    string `json:"http,omitempty"`
 	Version string `json:"version,omitempty"`
-	Level   uint32 `json:"level,omitempty"` // of the formats that it understands
+	Level   uint32 `json:"level,omitempty"` // Join sets it to Level
 	Place   Place  `json:"place,omitzero"`
 }
 
@@ -72,7 +72,6 @@ func (p Place) Number() uint16 {
 type Hints struct {
 	Leads bool   `json:"leads,omitempty"` // the samples
 	Map   uint64 `json:"map,omitempty"`   // the revision that it has logged
-	Uses  uint32 `json:"uses,omitempty"`  // a level that is in use, as far as it knows
 	// Redis is the address at which clients of Redis Cluster reach it.
 	Redis string `json:"redis,omitempty"`
 	// Process is the random number by which other regions know its process.

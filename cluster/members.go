@@ -44,8 +44,6 @@ type Options struct {
 	Seeds []string
 	// Listed returns further seeds, which may change. It may be nil.
 	Listed func() []string
-	// LevelMin is the lowest level of the nodes that List returns. See TooOld for the others.
-	LevelMin uint32
 	// Notes is asked each second for this node's notes. Another pointer means a change.
 	Notes func() *Notes
 	Now   func() time.Time // its differences count alone; default: time.Now
@@ -69,8 +67,7 @@ type Members struct {
 	port   *wire.Port
 	gossip *memberlist.Memberlist
 
-	levelMin uint32
-	tooOld   atomic.Pointer[[]Node] // replaced, never changed
+	tooOld atomic.Pointer[[]Node] // replaced, never changed
 
 	end       context.CancelFunc
 	running   sync.WaitGroup
@@ -90,6 +87,7 @@ type Members struct {
 
 // Join makes this node known and begins to look for others. It does not wait for them.
 func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
+	o.Node.Level = Level
 	if o.Now == nil {
 		o.Now = time.Now
 	}
@@ -108,7 +106,7 @@ func Join(ctx context.Context, port *wire.Port, o Options) (*Members, error) {
 	now := o.Now()
 	m := &Members{
 		seeds: o.seeds, now: o.Now, log: o.Log, port: port, own: advertise.String(), found: map[string]string{}, misses: map[string]int{},
-		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()}, levelMin: o.LevelMin,
+		ownNotes: ownNotes{source: o.Notes}, self: about{Node: o.Node, Start: now.UnixNano()},
 	}
 	m.id = o.Name + " " + strconv.FormatInt(m.self.Start, 36) + " " + advertise.String()
 	m.beat.Life = m.id
@@ -150,7 +148,7 @@ func (m *Members) settings(t *transport) *memberlist.Config {
 func (m *Members) List() []Member {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.DeleteFunc(m.roster.list(m.now()), m.isTooOld)
+	return slices.DeleteFunc(m.roster.list(m.now()), Member.IsTooOld)
 }
 
 // Report sets the figures that go out with each heartbeat from now on.

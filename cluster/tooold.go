@@ -7,6 +7,7 @@ import (
 	"io"
 	"log"
 	"net"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -19,14 +20,33 @@ import (
 // This file protects a rolling upgrade that skips a release. It finds the nodes whose release is too old to work with
 // this one. server/member calls FindTooOld before a node starts, and Members.TooOld while the node runs.
 //
-// Nodes learn of each other by gossip (hashicorp/memberlist, as in Alertmanager). Each node announces its level there.
-// The level is a version number that rises when a release adds a feature (internal/feature).
+// Nodes learn of each other by gossip (hashicorp/memberlist, as in Alertmanager). Each announces its version and level.
+
+// Level is a number that rises when a release writes what the release before cannot apply. Nodes and regions
+// announce it, and refuse a peer with a lower one.
+const Level = 15
+
+// OldestRelease is the oldest release that works beside this version, in one cluster or as a peer region. The limit
+// is only for running nodes: this version opens the data directory of any release.
+const OldestRelease = "0.9.0"
+
+// refusedVersion matches the versions up to 0.8.0, with their pre-releases. Releases from 0.6.0 on share a level, so
+// only the version tells them apart. A build of 0.9.0 without its tag announces 0.8.1-dev.
+var refusedVersion = regexp.MustCompile(`^v?0\.(?:[0-7]\.|8\.0\b)`)
+
+// laterCommit matches what git describe calls a commit after 0.8.0.
+var laterCommit = regexp.MustCompile(`^v?0\.8\.0-\d+-g`)
+
+// IsTooOld reports whether a node runs a release before OldestRelease.
+func (n Node) IsTooOld() bool {
+	return n.Level < Level || refusedVersion.MatchString(n.Version) && !laterCommit.MatchString(n.Version)
+}
 
 // askMax is the timeout for each of the two rounds of FindTooOld: asking the seeds, and asking the nodes that seem too
 // old.
 const askMax = 2 * time.Second
 
-// TooOld returns the nodes below Options.LevelMin that are not down. Members.List leaves those nodes out.
+// TooOld returns the nodes that are too old and not down. Members.List leaves those nodes out.
 // The call does not block.
 func (m *Members) TooOld() []Node {
 	if nodes := m.tooOld.Load(); nodes != nil {
@@ -40,7 +60,7 @@ func (m *Members) noteTooOldLocked() {
 	var nodes []Node
 	now := m.now()
 	for _, l := range m.roster.current(now) {
-		if l.Level < m.levelMin && l.state(now) != Down {
+		if l.IsTooOld() && l.state(now) != Down {
 			nodes = append(nodes, l.Node)
 		}
 	}
@@ -48,13 +68,11 @@ func (m *Members) noteTooOldLocked() {
 	m.tooOld.Store(&nodes)
 }
 
-func (m *Members) isTooOld(one Member) bool { return one.Level < m.levelMin }
-
-// FindTooOld looks for a running node whose level is below levelMin. The seeds are the addresses of the nodes to ask.
+// FindTooOld looks for a running node that is too old. The seeds are the addresses of the nodes to ask.
 // It reads their list of members without joining, so no node learns of this one. It ignores nodes that do not respond,
 // and spares, which are empty nodes that wait to be used.
-func FindTooOld(ctx context.Context, port *wire.Port, seeds []string, levelMin uint32) (old Node, found bool) {
-	isOld := func(n Node) bool { return n.Level < levelMin && !n.Place.Spare }
+func FindTooOld(ctx context.Context, port *wire.Port, seeds []string) (old Node, found bool) {
+	isOld := func(n Node) bool { return n.IsTooOld() && !n.Place.Spare }
 	var suspects []string
 	for _, n := range askFirst(ctx, port, seeds) {
 		if isOld(n) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/varve-db/varve/cluster"
 )
 
 func TestASlowPingIsNoWrongClock(t *testing.T) {
@@ -19,7 +21,7 @@ func TestASlowPingIsNoWrongClock(t *testing.T) {
 		} {
 			us.Handle(routePing, Route{Runs: Anywhere, Open: true, Serve: func(_ context.Context, c *Call) error {
 				time.Sleep(step.delay)
-				return c.ReplyJSON(pong{Level: level, LevelMin: levelMin, Time: time.Now().Add(step.ahead)})
+				return c.ReplyJSON(pong{Level: level, LevelMin: levelMin, Features: cluster.Level, Time: time.Now().Add(step.ahead)})
 			}})
 			time.Sleep(7 * time.Second)
 			got := eu.Status().Peers[0]

@@ -38,8 +38,6 @@ type Options struct {
 	ID func() string
 	// Process is a random number of this process, not 0.
 	Process uint64
-	// Ready returns nil once all nodes of this region know regions. Until then the link does nothing.
-	Ready func() error
 	// Store is this node's own. It keeps the stored sections of the peers' hellos.
 	Store   kv.Store
 	Cluster *Cluster // nil on a single node

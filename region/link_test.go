@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
@@ -264,7 +265,9 @@ func TestAStrangerAndAnotherProtocolLevelAreRefused(t *testing.T) {
 		eu, us := r.pair()
 		r.wants(r.start(3, r.options("ap"), at("eu", 1)), "eu", "pull", ErrUnreachable, "region.peers of eu does not name ap")
 		speak := func(newest, oldest int) {
-			us.Handle(routePing, Route{Serve: func(_ context.Context, c *Call) error { return c.ReplyJSON(pong{Level: newest, LevelMin: oldest}) }})
+			us.Handle(routePing, Route{Serve: func(_ context.Context, c *Call) error {
+				return c.ReplyJSON(pong{Level: newest, LevelMin: oldest, Features: cluster.Level})
+			}})
 			time.Sleep(2 * time.Second)
 		}
 		if speak(level+1, level); eu.Level("us") != level {

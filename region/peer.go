@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 )
 
@@ -29,6 +29,12 @@ const (
 	connectPause, connectMax = 10 * time.Millisecond, 4 * time.Second
 )
 
+// errTooOld is the result of a ping if the peer's release is too old. The exchange with that peer then pauses as in an
+// outage, so both regions keep the data that they have queued.
+var errTooOld = fmt.Errorf("%w: regions take one release at a time, and the link is paused. "+
+	"Upgrade the region that runs a release before %[2]s to %[2]s first. See docs/reference/OLD-RELEASES.md#a-cluster-with-old-nodes",
+	ErrForbidden, cluster.OldestRelease)
+
 // pong is the reply to a ping. The node that has the address gives it.
 type pong struct {
 	ID        string    `json:"id"`
@@ -36,12 +42,12 @@ type pong struct {
 	Level     int       `json:"level"`
 	LevelMin  int       `json:"levelMin"`
 	Time      time.Time `json:"time"`
-	// Features is the level of its release in package feature.
+	// Features is cluster.Level. Releases before cluster.OldestRelease send none.
 	Features uint32 `json:"features,omitempty"`
 }
 
 func (l *Link) servePing(_ context.Context, c *Call) error {
-	p := pong{ID: l.ID(), Processes: []uint64{l.o.Process}, Level: level, LevelMin: levelMin, Features: feature.Newest.Level()}
+	p := pong{ID: l.ID(), Processes: []uint64{l.o.Process}, Level: level, LevelMin: levelMin, Features: cluster.Level}
 	if l.o.Cluster != nil {
 		p.Processes = append(p.Processes, l.o.Cluster.Processes()...)
 	}
@@ -234,7 +240,7 @@ func (p *peer) pingAny(last *contact) *contact {
 	for i := range uint32(len(p.addresses)) {
 		index := (first + i) % uint32(len(p.addresses))
 		address := p.addresses[index]
-		c, failed := p.pingAt(address, last)
+		c, failed := p.pingAt(address)
 		if failed == nil {
 			c.index = index
 			p.next.CompareAndSwap(first, index)
@@ -268,7 +274,7 @@ func explain(address string, err error) error {
 	return fmt.Errorf("%s: %s", address, text)
 }
 
-func (p *peer) pingAt(address string, last *contact) (*contact, error) {
+func (p *peer) pingAt(address string) (*contact, error) {
 	ctx, cancel := context.WithTimeout(p.life, pingMax)
 	defer cancel()
 	if err := p.pinger.Warm(ctx, address, 1); err != nil { // A handshake is no part of the round trip.
@@ -289,7 +295,10 @@ func (p *peer) pingAt(address string, last *contact) (*contact, error) {
 		return nil, fmt.Errorf("%w: it speaks protocol levels %d to %d, and this region %d to %d: upgrade the older one",
 			ErrForbidden, c.LevelMin, c.Level, levelMin, level)
 	}
-	return c, p.checkRelease(ctx, c, last)
+	if c.Features < cluster.Level {
+		return nil, errTooOld
+	}
+	return c, nil
 }
 
 // await returns the last contact if the peer has answered. It waits only for the first ping.

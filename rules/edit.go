@@ -88,11 +88,6 @@ func (r *Ruler) Put(e Edit, d Draft) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if use := r.env.Shards.UseCatchUp; use != nil && group.CatchUp != nil {
-		if err := use(); err != nil {
-			return 0, fmt.Errorf("%w: catch_up needs this release on all nodes: %w", ErrInvalid, err)
-		}
-	}
 	value, err := rows.Encode(rows.Group{Version: version + 1, Changed: r.env.Now().UTC(), Author: e.Author, YAML: d.text})
 	if err != nil {
 		return 0, err

@@ -3,7 +3,6 @@ package rules
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"os"
 	"strings"
@@ -308,18 +307,9 @@ func TestADeposedEvaluatorWritesNoRound(t *testing.T) {
 	})
 }
 
-func TestAStoredGroupGetsCatchUpOnlyFromAllNodes(t *testing.T) {
+func TestAStoredGroupKeepsCatchUp(t *testing.T) {
 	inRegion(t, nil, func(t *testing.T, n *node) {
-		mixed := errors.New("n2 is older")
-		n.options.Shards.UseCatchUp = func() error { return mixed }
 		n.start()
-		for _, value := range []bool{false, true} {
-			if err := n.put(Edit{}, fmt.Sprint("g, catch_up: ", value), "{record: r, expr: m}"); !errors.Is(err, mixed) {
-				t.Errorf("catch_up: %t gives %v", value, err)
-			}
-		}
-		n.define("{record: r, expr: m}")
-		mixed = nil
 		must(t, n.put(Edit{}, "g, catch_up: true", "{record: r, expr: m}"))
 		n.restart(1)
 		if !n.groups()[0].CatchUp {

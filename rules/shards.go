@@ -50,8 +50,6 @@ type Shards struct {
 	// FirstAway reports whether the other shards go on without the first one. Deputy takes their alerts meanwhile.
 	FirstAway func() bool
 	Deputy    func(ctx context.Context, tenant series.TenantID, name string, alerts []*notifier.Alert) error
-	// UseCatchUp fails while a node would refuse a stored group with that key. It is nil on a single node.
-	UseCatchUp func() error
 	// Several reports whether there are further shards. It is nil on a single node.
 	Several func() bool
 	// Unavailable is in the error of a query that lacks a shard.

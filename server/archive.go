@@ -42,7 +42,7 @@ func (b *base) openArchive() (err error) {
 		logged := member.ArchiveOf(b.common.Member)
 		a.catalog, a.publish = logged.Catalog(), logged.Publish
 	} else {
-		if a.catalog, err = member.OpenCatalog(b.store, b.config.Storage.Path); err != nil {
+		if a.catalog, err = catalog.Open(b.store); err != nil {
 			return err
 		}
 		a.publish = func(_ context.Context, c catalog.Change) error { return a.catalog.Apply(c, new(kv.Batch)) }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -192,7 +193,8 @@ func TestStoredSettingsDoNotCountAfterAnEarlierVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = retain.Keeper{Store: store}.Save(retention.History{Policy: retention.Policy{Keep: 10 * day, Grace: day}})
-	if err := errors.Join(err, store.Close()); err != nil {
+	lowered := os.WriteFile(filepath.Join(folder, config.StoreFolder, "FORMAT"), []byte(`{"format":1}`), 0o600)
+	if err := errors.Join(err, lowered, store.Close()); err != nil {
 		t.Fatal(err)
 	}
 	n = startKeeping(t, folder, 10, 0)

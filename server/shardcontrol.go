@@ -99,7 +99,7 @@ func newControl(b *base, keeper *gaps.Keeper, writes *writing, k keys.Parts) *co
 	return control.New(control.Options{
 		Shard: shards.Shard(), Group: m.Group(join.GroupSamples), Maps: shards.Directory, Calls: shards.Client,
 		Measure: b.measurer(k), Spares: m.spares, Describe: m.Describe, Moves: m.Moves, Forwarded: m.forwardedAll,
-		Use: m.Use, Roster: m.Roster, KeyMoves: k.Moves.Progress, Pinned: k.Copies.Pinned,
+		Roster: m.Roster, KeyMoves: k.Moves.Progress, Pinned: k.Copies.Pinned,
 		Inquiry: control.Inquiry{
 			Absent: m.Absent, Alone: k.Copies.Alone, GiveUp: keeper.GiveUp, Problems: n.health.problems,
 			Layouts: control.LayoutOptions{Tenants: writes.appender.router, Turn: shards.Turn},

@@ -11,7 +11,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/query/api"
 	"github.com/varve-db/varve/rules"
 	"github.com/varve-db/varve/rules/status"
@@ -55,7 +54,7 @@ func (c *clustered) ruleShards(outages *outage.Watch, alerts *alerting) rules.Sh
 	}
 	return rules.Shards{
 		Own: shards.Shard(), Sharded: shards.Sharded, Working: outages.Working, Ask: ask, Receive: alerts.receive,
-		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy, UseCatchUp: feature.Scale.Bind(c.Use),
+		FirstAway: shards.FirstAway, Deputy: alerts.postToDeputy,
 		Several: outages.SeveralShards, Unavailable: api.ErrUnavailable,
 	}
 }

@@ -65,13 +65,28 @@ type Catalog struct {
 	watchers []func(Change)
 }
 
-// Open reads all rows. With an error it returns an empty catalog.
+// witness is a store that knows without its rows whether it has a catalog, as pebblekv.Store does.
+type witness interface {
+	MayHaveArchive() bool
+	NoteArchive(has bool) error
+}
+
+// Open reads all rows. With an error it returns an empty catalog. Damage is no error in a store that has no catalog:
+// it is that of neighbouring rows.
 func Open(store kv.Store) (*Catalog, error) {
 	c := &Catalog{store: store}
 	c.current.Store(new(Snapshot))
 	var stored Snapshot
+	w, witnessed := store.(witness)
 	if err := kv.Each(store, []byte{keyspace.Archive}, []byte{keyspace.Archive + 1}, stored.addRow); err != nil {
+		if witnessed && !w.MayHaveArchive() {
+			return c, nil
+		}
 		return c, fmt.Errorf("read the catalog of the archive: %w", err)
+	}
+	if witnessed {
+		// A repair, or a copy by release 0.9.0, may have lost the fact. A full disk must not stop the start.
+		_ = w.NoteArchive(stored.Revision > 0)
 	}
 	slices.SortFunc(stored.pieces, Compare)
 	c.current.Store(&stored)
@@ -115,6 +130,11 @@ func (c *Catalog) Apply(change Change, batch *kv.Batch) error {
 			next.pieces[i] = p
 		} else {
 			next.pieces = slices.Insert(next.pieces, i, p)
+		}
+	}
+	if w, witnessed := c.store.(witness); witnessed {
+		if err := w.NoteArchive(true); err != nil {
+			return fmt.Errorf("begin the catalog of the archive: %w", err)
 		}
 	}
 	batch.Set([]byte(keyspace.ArchivedKey), binary.BigEndian.AppendUint64(nil, next.Revision))

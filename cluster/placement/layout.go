@@ -134,5 +134,5 @@ func (m *Map) TenantOwners(tenant string) []Number {
 	return m.Working()
 }
 
-// Scaled reports whether the map has fields of feature.Scale, which an older node would drop.
+// Scaled reports whether the map has layouts or a dedicated first shard.
 func (m *Map) Scaled() bool { return !m.Layouts.IsZero() || m.Shards[0].Dedicated }

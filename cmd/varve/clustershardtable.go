@@ -165,8 +165,7 @@ func describeDrain(shard uint16, o *server.ShardOutcome) []string {
 	lines := []string{fmt.Sprintf("The other shards get %s of new samples from shard %d at once. %s",
 		percent(o.Slots), shard, describeMove(o))}
 	if shard == 1 {
-		lines = append(lines, "Shard 1 stays, and keeps the map, the settings, the state of alerts and all keys that are not split.",
-			"Afterwards release 0.3.0 cannot open the folders of this cluster.")
+		lines = append(lines, "Shard 1 stays, and keeps the map, the settings, the state of alerts and all keys that are not split.")
 	}
 	return withWarnings(o, lines...)
 }

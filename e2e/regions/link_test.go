@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -81,11 +79,6 @@ func TestUpgradeThenRegions(t *testing.T) {
 	}
 	eu[1].Insist(http.MethodPost, "/api/v1/import/prometheus", "after 1", "")
 	us.Insist(http.MethodGet, "/api/v1/query?query=after", "", `"1"]`)
-	for _, n := range eu {
-		if format := formatOf(t, n); !strings.Contains(format, `"format":4`) {
-			t.Errorf("with regions the store has %s", format)
-		}
-	}
 }
 
 // writeUntil writes keys and samples to the nodes in turn. Its result ends that, and returns the numbers
@@ -116,12 +109,4 @@ func writeUntil(nodes []*node) (end func() []int) {
 		writer.Wait()
 		return numbers
 	}
-}
-
-func formatOf(t *testing.T, n *node) string {
-	text, err := os.ReadFile(filepath.Join(n.Folder, "store", "FORMAT"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }

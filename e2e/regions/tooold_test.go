@@ -16,7 +16,7 @@ import (
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
-// tooOld returns the binary of release 0.5.0, the newest one that does not run beside this version.
+// tooOld returns the binary of release 0.8.0, the newest one that does not run beside this version.
 func tooOld(t *testing.T) string {
 	binary := os.Getenv("VARVE_TOO_OLD")
 	if binary == "" {
@@ -74,7 +74,7 @@ func TestAClusterSkipsReleasesOnlyWhileItIsStopped(t *testing.T) {
 	refused := processtest.Command(t.Context(), first.Binary, first.Arguments()...)
 	out, _ := refused.CombinedOutput() // The exit code tells.
 	t.Logf("%s", out)
-	if refused.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "runs release 0.5.0. Upgrade all nodes to 0.6.0 first") {
+	if refused.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "release by release to 0.9.0 first") {
 		t.Fatalf("the start ends with %s", refused.ProcessState)
 	}
 	if first.folderSum() != before {
@@ -95,7 +95,7 @@ func TestAClusterSkipsReleasesOnlyWhileItIsStopped(t *testing.T) {
 
 	// It returns with the old release. The others go on, and send it nothing.
 	last.start()
-	first.Insist(http.MethodGet, "/api/v1/status/cluster", "", "It refuses c-n3 (release 0.5.0)")
+	first.Insist(http.MethodGet, "/api/v1/status/cluster", "", "It refuses c-n3 (version ")
 	first.Insist(http.MethodPut, "/kv/v1/plain/beside", "kept", "")
 	time.Sleep(15 * time.Second)
 	if status, reply := last.Do(http.MethodGet, "/kv/v1/plain/beside?stale=1h", ""); status == http.StatusOK {
@@ -131,7 +131,7 @@ func TestTheQueuesWaitForARegionThatIsTooOld(t *testing.T) {
 	eu.stop()
 	eu.upgrade()
 	for _, n := range []*node{eu, us} {
-		n.Insist(http.MethodGet, "/api/v1/status/regions", "", "to 0.6.0 first")
+		n.Insist(http.MethodGet, "/api/v1/status/regions", "", "to 0.9.0 first")
 	}
 	eu.Insist(http.MethodPost, "/api/v1/import/prometheus", "of_eu 1", "")
 	us.Insist(http.MethodPost, "/api/v1/import/prometheus", "of_us 1", "")

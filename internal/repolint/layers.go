@@ -143,7 +143,6 @@ var layers = []layer{
 	{path: "tenant", row: 2, tests: true},
 	{path: "cluster/log", row: 2},
 	{path: "cluster/directory", row: 2, step: 1},
-	{path: "cluster/levels", row: 2, step: 2},
 	{path: "cluster/call", row: 2, step: 2},
 	{path: "cluster/call/calltest", row: 2, step: 3, tests: true},
 	{path: "cluster/strong", row: 2, testsMay: []string{"keys/record", "keys/policy"}},

@@ -27,7 +27,7 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	if s.options.ReadOnly {
 		return errors.New("apply batch: the store is open for reading only")
 	}
-	size, format, err := weigh(batch)
+	size, err := weigh(batch)
 	if err != nil {
 		return fmt.Errorf("apply batch: %w", err)
 	}
@@ -35,12 +35,6 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	defer s.space.flying.Add(-size)
 	if err := s.space.admit(size, batch); err != nil {
 		return fmt.Errorf("apply batch: %w", err)
-	}
-	if format > max(formatFirst, int(s.space.format.Load())) {
-		if err := s.raiseFormat(format); err != nil {
-			return wrap("apply batch", err)
-		}
-		s.space.format.Store(int32(format))
 	}
 	err = s.commit(batch, size, durability)
 	if batch.Relieves() {
@@ -52,22 +46,18 @@ func (s *Store) Apply(batch *kv.Batch, durability kv.Durability) error {
 	return wrap("apply batch", err)
 }
 
-// weigh returns the bytes of batch, with what the log adds, roughly, and the format that it needs.
-func weigh(batch *kv.Batch) (size int64, format int, err error) {
-	format = formatFirst
+// weigh returns the bytes of batch, with what the log adds, roughly.
+func weigh(batch *kv.Batch) (size int64, err error) {
 	for _, op := range batch.Ops() {
 		if op.Kind == kv.OpDeleteRange && len(op.Value) == 0 {
-			return 0, 0, errors.New("a range deletion has no upper bound")
+			return 0, errors.New("a range deletion has no upper bound")
 		}
 		size += int64(len(op.Key) + len(op.Value) + 16)
-		if len(op.Key) > 0 && op.Kind == kv.OpSet {
-			format = max(format, formatOfKey(op.Key))
-		}
 	}
 	if size > batchBytesMax {
-		return 0, 0, fmt.Errorf("it has %d bytes, more than %d", size, batchBytesMax)
+		return 0, fmt.Errorf("it has %d bytes, more than %d", size, batchBytesMax)
 	}
-	return size, format, nil
+	return size, nil
 }
 
 func (s *Store) commit(batch *kv.Batch, size int64, durability kv.Durability) error {

@@ -477,7 +477,7 @@ func TestFormats(t *testing.T) {
 	s := mustOpen(t, testDir, testOptions(t, files))
 	put(t, s, kv.Sync, "a", "1")
 	mustClose(t, s)
-	if got, want := string(content(t, files, formatFile)), "{\"format\":1,\"engine\":\"pebble\"}\n"; got != want {
+	if got, want := string(content(t, files, formatFile)), `{"format":10,"engine":"pebble","no_archive":true}`+"\n"; got != want {
 		t.Errorf("FORMAT: got %q, want %q", got, want)
 	}
 	for text, want := range map[string]error{

@@ -8,51 +8,20 @@ import (
 	"io/fs"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/keyspace"
 )
 
-// formatFirst is the format of a new data folder. A store has the lowest one that its rows allow, so that
-// older versions open it for as long as they can.
-const formatFirst = 1
+// Format is the data format that this version writes. It opens all earlier ones, and rewrites no row of them.
+const Format = 10
 
-// formatOfKey returns the format that a row needs. The key is not empty.
-func formatOfKey(key []byte) int {
-	switch string(key) {
-	case keyspace.ArchivedKey:
-		return feature.Archive.Format()
-	case keyspace.ReopenedKey:
-		return feature.Reopening.Format()
-	case keyspace.ScaledKey:
-		return feature.Scale.Format()
-	case keyspace.ExtendedKey:
-		return feature.ExtendedKeys.Format()
-	case keyspace.DocumentsExtendedKey:
-		return feature.ExtendedDocuments.Format()
-	}
-	return formatOfFamily(key[0])
-}
-
-// formatOfFamily returns the format that a row of a family needs.
-func formatOfFamily(family byte) int {
-	switch family {
-	case keyspace.Shards:
-		return feature.Shards.Format()
-	case keyspace.Units, keyspace.Commits:
-		return feature.Fleet.Format()
-	case keyspace.Copies, keyspace.Regional:
-		return feature.Regions.Format()
-	case keyspace.Views:
-		return feature.Views.Format()
-	}
-	return formatFirst
-}
+// formatOfArchives is the format that earlier releases gave a store with its first archived day.
+const formatOfArchives = 10
 
 const (
 	formatFile     = "FORMAT"
@@ -61,7 +30,7 @@ const (
 
 // formatRecord is the content of FORMAT, a JSON object on one line:
 //
-//	{"format":1,"engine":"pebble"}
+//	{"format":10,"engine":"pebble","no_archive":true}
 //
 // Newer versions may add fields; one that changes what older versions could
 // misread raises format. The file is written before anything else in a new
@@ -69,6 +38,15 @@ const (
 type formatRecord struct {
 	Format int    `json:"format"`
 	Engine string `json:"engine"`
+	// NoArchive says that the store has no catalog of an archive. No row can say so: it might be damaged together
+	// with the rows around the catalog's place.
+	NoArchive bool `json:"no_archive,omitempty"`
+}
+
+// formatState has what FORMAT says, for checkpoints and for the case that the file gets damaged.
+type formatState struct {
+	mu     sync.Mutex // held while the file is written
+	record formatRecord
 }
 
 // checkFormat refuses folders that a newer version wrote and reports whether
@@ -95,9 +73,9 @@ func checkFormat(files vfs.FS, dir string) (formatted bool, err error) {
 	if err != nil {
 		return false, damaged(path, err.Error())
 	}
-	if record.Format > feature.Newest.Format() {
+	if record.Format > Format {
 		return false, fmt.Errorf("file %s says format %d, this version reads up to %d: %w (%s)",
-			path, record.Format, feature.Newest.Format(), kv.ErrNewerFormat, adviceNewer)
+			path, record.Format, Format, kv.ErrNewerFormat, adviceNewer)
 	}
 	return true, checkEngineFormat(files, dir)
 }
@@ -127,85 +105,79 @@ func checkEngineFormat(files vfs.FS, dir string) error {
 }
 
 // FormatIn returns the data format of the store in dir, which may be open. It is 0 if FORMAT is damaged.
-func FormatIn(dir string) int { return statedFormat(vfs.Default, dir) }
+func FormatIn(dir string) int { return readFormat(vfs.Default, dir).Format }
 
-// statedFormat returns the number in a folder's FORMAT, or 0 if that is damaged.
-func statedFormat(files vfs.FS, dir string) int {
+// readFormat returns what a folder's FORMAT says, or the zero record if that is damaged.
+func readFormat(files vfs.FS, dir string) formatRecord {
 	text, err := readSmallFile(files, files.PathJoin(dir, formatFile))
 	if err != nil {
-		return 0
+		return formatRecord{}
 	}
 	record, err := decodeFormat(text)
-	if err != nil || record.Format > feature.Newest.Format() {
-		return 0
+	if err != nil || record.Format > Format {
+		return formatRecord{}
 	}
-	return record.Format
+	if record.Format < formatOfArchives {
+		record.NoArchive = true
+	}
+	return record
 }
 
-// format returns the store's format. The rows tell it if FORMAT is damaged.
-func (s *Store) format() int {
-	stated := statedFormat(s.files, s.dir)
-	if stated == 0 {
-		return s.formatOfRows()
+// raiseFormat gives a store of an earlier release the current format. A failure must not keep a full or damaged
+// store from being opened, so the next Open tries again.
+func (s *Store) raiseFormat() {
+	from := s.statedFormat().Format
+	if from == Format {
+		return
 	}
-	return stated
+	var err error
+	if s.options.BeforeRaise != nil {
+		err = s.options.BeforeRaise(s)
+	}
+	if err == nil {
+		err = s.editFormat(func(r *formatRecord) { r.Format = Format })
+	}
+	if err != nil {
+		s.log.Warn("data format not raised; the next start tries again", "error", err)
+		return
+	}
+	s.log.Info("data format raised", "from", from, "to", Format)
 }
 
-// formatOfRows returns the lowest format that the rows allow. Rows that cannot be read count as the newest.
-func (s *Store) formatOfRows() int {
-	for _, key := range []string{
-		keyspace.ArchivedKey, keyspace.ReopenedKey, keyspace.ScaledKey, keyspace.DocumentsExtendedKey, keyspace.ExtendedKey,
-	} {
-		if _, row, err := s.db.Get([]byte(key)); err == nil {
-			_ = row.Close() // Nothing was read from it.
-			return formatOfKey([]byte(key))
-		} else if !errors.Is(err, pebble.ErrNotFound) {
-			return feature.Newest.Format()
-		}
-	}
-	for _, family := range []byte{keyspace.Views, keyspace.Copies, keyspace.Regional, keyspace.Units, keyspace.Commits, keyspace.Shards} {
-		it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{family}, UpperBound: []byte{family + 1}})
-		if err != nil {
-			return feature.Newest.Format()
-		}
-		if found := it.First(); it.Close() != nil || found {
-			return formatOfFamily(family)
-		}
-	}
-	return formatFirst
-}
+// MayHaveArchive is false if the store is known to have no catalog of an archive.
+func (s *Store) MayHaveArchive() bool { return !s.statedFormat().NoArchive }
 
-// AllowRegions keeps older versions from opening the store. It comes before the first log record with
-// the flags of regions, which they would take for damage.
-func (s *Store) AllowRegions() error {
-	if err := s.enter("raise the format"); err != nil {
-		return err
-	}
-	defer s.leave()
-	return wrap("raise the format", s.raiseFormat(feature.Regions.Format()))
-}
-
-// raiseFormat makes FORMAT say at least this number, durably. It comes before the rows that need it.
-func (s *Store) raiseFormat(least int) error {
-	if statedFormat(s.files, s.dir) >= least {
+// NoteArchive records durably whether the store has a catalog of an archive. It comes before the catalog's first row.
+func (s *Store) NoteArchive(has bool) error {
+	if s.options.ReadOnly || has == s.MayHaveArchive() {
 		return nil
 	}
-	s.copying.Lock() // so that one writes the file at a time
-	defer s.copying.Unlock()
-	present := s.format()
-	if err := writeFormat(s.files, s.dir, max(least, present)); err != nil {
+	return s.editFormat(func(r *formatRecord) { *r = formatRecord{Format: Format, NoArchive: !has} })
+}
+
+func (s *Store) statedFormat() formatRecord {
+	s.format.mu.Lock()
+	defer s.format.mu.Unlock()
+	return s.format.record
+}
+
+// editFormat writes the store's FORMAT anew, with a change.
+func (s *Store) editFormat(edit func(*formatRecord)) error {
+	s.format.mu.Lock()
+	defer s.format.mu.Unlock()
+	record := s.format.record
+	edit(&record)
+	if err := writeFormat(s.files, s.dir, record); err != nil {
 		return err
 	}
-	if least > present {
-		s.log.Info("data format raised; releases that lack it cannot open this folder",
-			"from", present, "to", least, "cause", feature.Cause(least))
-	}
+	s.format.record = record
 	return nil
 }
 
 // writeFormat writes FORMAT durably and whole, or not at all.
-func writeFormat(files vfs.FS, dir string, format int) error {
-	text, err := json.Marshal(formatRecord{Format: format, Engine: "pebble"})
+func writeFormat(files vfs.FS, dir string, record formatRecord) error {
+	record.Engine = "pebble"
+	text, err := json.Marshal(record)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", formatFile, err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Open opens the store in dir, and creates it unless options say ReadOnly. The
+// Open opens the store in dir. Unless options say ReadOnly, it creates the store or gives it the current Format. The
 // error wraps kv.ErrInUse, kv.ErrNewerFormat or kv.ErrCorrupt where one applies,
 // and says what to do.
 func Open(dir string, options Options) (*Store, error) {
@@ -28,6 +28,9 @@ func Open(dir string, options Options) (*Store, error) {
 	s, err := openLocked(dir, options, lock)
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
+	}
+	if !options.ReadOnly {
+		s.raiseFormat()
 	}
 	return s, nil
 }
@@ -54,6 +57,7 @@ func openLocked(dir string, options Options, lock *pebble.Lock) (*Store, error) 
 			return nil, fmt.Errorf("open store in %s: %w", dir, err)
 		}
 	}
+	s.format.record = readFormat(options.FS, dir)
 	if err := s.openEngine(); err != nil {
 		return nil, err
 	}
@@ -69,7 +73,7 @@ func (s *Store) prepare(formatted bool) error {
 		return err
 	}
 	if !formatted {
-		if err := writeFormat(s.files, s.dir, formatFirst); err != nil {
+		if err := writeFormat(s.files, s.dir, formatRecord{Format: Format, NoArchive: true}); err != nil {
 			return err
 		}
 	}

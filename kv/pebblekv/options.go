@@ -52,6 +52,8 @@ type Options struct {
 
 	// ReadOnly opens an existing folder without changing it.
 	ReadOnly bool
+	// BeforeRaise is called with a store of an earlier data format, before that gets the current one. It may be nil.
+	BeforeRaise func(*Store) error
 	// Now is the clock; the default is time.Now.
 	Now func() time.Time
 }

@@ -1,6 +1,7 @@
 package pebblekv
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -444,7 +445,9 @@ func (s *Salvage) build(ctx context.Context, made string, settle func(*Store) er
 	if err := s.link(ctx, into); err != nil {
 		return err
 	}
-	if err := into.raiseFormat(max(statedFormat(s.files, s.dir), into.formatOfRows())); err != nil {
+	// The rows are those of the old store, and so is what FORMAT says of them.
+	stated := cmp.Or(readFormat(s.files, s.dir), formatRecord{Format: Format})
+	if err := into.editFormat(func(r *formatRecord) { *r = stated }); err != nil {
 		return err
 	}
 	restored, err := isRestored(s.files, s.dir)

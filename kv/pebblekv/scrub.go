@@ -102,7 +102,7 @@ func (s *Store) VerifyFiles(ctx context.Context) ([]kv.Flaw, error) {
 	defer s.leave()
 	if _, err := checkFormat(s.files, s.dir); errors.Is(err, kv.ErrCorrupt) || errors.Is(err, kv.ErrNewerFormat) {
 		s.log.Warn("a damaged file is written again", "file", formatFile, "error", err)
-		if err := s.raiseFormat(formatFirst); err != nil {
+		if err := s.editFormat(func(*formatRecord) {}); err != nil {
 			return nil, err
 		}
 	}

@@ -59,7 +59,6 @@ type space struct {
 	flying      atomic.Int64 // bytes of the batches that are on their way into the log
 
 	refused, fullEvents atomic.Uint64
-	format              atomic.Int32 // The FORMAT of dir says at least this.
 
 	mu      sync.Mutex
 	known   bool // the disk tells its free space

@@ -31,6 +31,7 @@ type Store struct {
 	syncLoop      syncLoop
 	reclaimer     reclaimer
 	tables        tableNames
+	format        formatState
 	cutting
 	// copying is held exclusively by Checkpoint, and shared by what changes tables past
 	// the log: the log is copied last, and must not know of tables that the copy lacks.

@@ -351,7 +351,7 @@ func (s *Store) CheckpointWithout(dir string, spans [][2][]byte) error {
 	if err := s.checkpoint(dir, around(spans)); err != nil {
 		return wrap(fmt.Sprintf("checkpoint into %s", dir), err)
 	}
-	if err := writeFormat(s.files, dir, s.format()); err != nil {
+	if err := writeFormat(s.files, dir, s.statedFormat()); err != nil {
 		return fmt.Errorf("checkpoint into %s: %w", dir, err)
 	}
 	return nil

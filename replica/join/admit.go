@@ -37,15 +37,14 @@ func (n *Node) admitTo(ctx context.Context, a admission) error {
 		})
 }
 
-// recent refuses a new member whose version is older than those of all others.
+// recent refuses a new member whose level is below the cluster's.
 func (n *Node) recent(g *log.Group, a admission) error {
-	parts, err := n.open()
-	if err != nil || parts.LevelFloor == nil {
+	if _, err := n.open(); err != nil {
 		return err
 	}
 	known := slices.ContainsFunc(g.Status().Members, func(m log.MemberStatus) bool { return m.ID == a.Member.ID })
-	if level, floor := a.Level, parts.LevelFloor(); !known && level < floor {
-		return fmt.Errorf("%w (%q has level %d, the cluster %d)", errOld, a.Member.Name, level, floor)
+	if !known && a.Level < n.o.Level {
+		return fmt.Errorf("%w (%q has level %d, the cluster %d)", errOld, a.Member.Name, a.Level, n.o.Level)
 	}
 	return nil
 }

@@ -67,7 +67,6 @@ type place struct {
 
 	known    atomic.Pointer[string] // damage that the node knows of
 	problems sync.Map               // by kind
-	floor    uint32                 // the lowest level among the members
 
 	copied, received atomic.Int64 // bytes of the last copy, and of those that were sent for it
 }
@@ -269,7 +268,7 @@ func (x *process) serve(ctx context.Context, port *wire.Port, node *join.Node, l
 	go func() { driven <- host.Run(running) }()
 	err = node.Run(ctx, join.Parts{
 		Store: store, Peers: peers, Groups: groups, Damaged: x.damaged,
-		Found: func(err error) { x.known.Store(new(err.Error())) }, LevelFloor: func() uint32 { return x.floor },
+		Found: func(err error) { x.known.Store(new(err.Error())) },
 	})
 	stop()
 	return errors.Join(err, <-driven)

@@ -69,7 +69,7 @@ type hello struct {
 	Spare bool             `json:"spare,omitempty"`
 	// Revision is that of the newest map that a member knows.
 	Revision uint64 `json:"revision,omitempty"`
-	// Floor is its Parts.LevelFloor.
+	// Floor is its Options.Level.
 	Floor uint32 `json:"floor,omitempty"`
 	// Listens says that it starts in the first shard, and that no further shard has brought it the map.
 	Listens bool `json:"listens,omitempty"`

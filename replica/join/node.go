@@ -84,7 +84,7 @@ type Options struct {
 	Aside *aside.Shelf
 	// Problem publishes a problem of this node; an empty text withdraws it.
 	Problem func(kind, text string)
-	// Level says which formats this version reads, see Parts.LevelFloor.
+	// Level is cluster.Level. A node with a lower one is not admitted.
 	Level uint32
 	// MayCopy is called before Enter copies a store. An error ends Enter. It may be nil.
 	MayCopy func(context.Context) error

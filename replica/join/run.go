@@ -64,8 +64,6 @@ type Parts struct {
 	Found func(error)
 	// Split is called again and again while the old cluster of a node that was reset may take writes.
 	Split func()
-	// LevelFloor is the lowest level among the members. A node below it is not admitted.
-	LevelFloor func() uint32
 	// Needed reports whether the store has rows that only this node may have. A replaced node keeps it so long.
 	Needed func() bool
 	// Current returns a time before which the store has all that was acknowledged. Without it, a leader that is heard counts as proof.

@@ -18,7 +18,7 @@ func HadLogs(folder string, store kv.Store) (bool, error) {
 
 // WasReplica is HadLogs, and is also true for a store that has left its cluster or comes from a member's backup.
 func WasReplica(folder string, store kv.Store) (bool, error) {
-	for _, name := range []string{"settings", "levels"} { // Only members write these rows, and nothing removes them.
+	for _, name := range []string{"settings", "levels"} { // Only members have written these rows, and nothing removes them.
 		if _, err := store.Get(keyspace.AppendString([]byte{keyspace.Node}, name)); !errors.Is(err, kv.ErrNotFound) {
 			return true, err
 		}

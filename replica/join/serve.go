@@ -37,9 +37,7 @@ func (n *Node) newServer() *http.Server {
 			h.Removed = n.lacks(id)
 			h.Objection = n.objects(id)
 		}
-		if parts, err := n.open(); err == nil && parts.LevelFloor != nil {
-			h.Floor = parts.LevelFloor()
-		}
+		h.Floor = n.o.Level
 		if n.o.MachineNow != nil {
 			h.Clock = n.o.MachineNow().UnixMicro()
 		}

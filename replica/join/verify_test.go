@@ -204,7 +204,7 @@ func TestRepairedStoreOutlastsDamagedSources(t *testing.T) {
 func TestOlderVersionIsNotAdmitted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		all := virtual(t, "a", "b")
-		all[0].floor = 5
+		all[0].options = func(o *join.Options) { o.Level = 5 }
 		running := startAll(all)
 		time.Sleep(10 * time.Second)
 		if p := running[1].member().Progress(); !strings.Contains(p.Waiting, "upgrade it") {

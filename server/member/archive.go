@@ -4,26 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"path/filepath"
 
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/cluster/entry"
 	"github.com/varve-db/varve/cluster/log"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv"
-	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tsdb"
 )
-
-// OpenCatalog reads the archive's catalog from the store of a data folder.
-func OpenCatalog(store kv.Store, folder string) (*catalog.Catalog, error) {
-	c, err := catalog.Open(store)
-	if format := pebblekv.FormatIn(filepath.Join(folder, config.StoreFolder)); format > 0 && format < feature.Archive.Format() {
-		return c, nil // The store has no catalog, so any damage is that of neighbouring rows.
-	}
-	return c, err
-}
 
 // Archive keeps the archive's catalog in the samples' log.
 type Archive struct{ m *Member }
@@ -36,9 +23,6 @@ func (a Archive) Catalog() *catalog.Catalog { return a.m.catalog }
 
 // Publish makes a change on all nodes of the shard, and on this one before it returns. This node has to lead.
 func (a Archive) Publish(ctx context.Context, change catalog.Change) error {
-	if err := a.m.Use(feature.Archive); err != nil {
-		return err
-	}
 	body, err := json.Marshal(change)
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 func (m *Member) parts() join.Parts {
 	return join.Parts{
 		Store: m.store, Peers: book{m}, Groups: m.Logs(), Split: m.keys.gaps.Split,
-		Damaged: m.Damage().Err, Differs: m.Damage().Differs, Found: m.queueFindings, LevelFloor: m.LevelFloor,
+		Damaged: m.Damage().Err, Differs: m.Damage().Differs, Found: m.queueFindings,
 		Directory: m.shards.Directory, Charter: m.charter, Needed: m.needed, Current: m.current, FirstLed: m.shards.Leaders.FirstLed,
 	}
 }

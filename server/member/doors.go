@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster/call"
-	"github.com/varve-db/varve/cluster/levels"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/replica/relay"
 )
 
@@ -27,8 +27,13 @@ func (m *Member) Gather(ctx context.Context, uri string) map[string][]byte {
 			addresses[node.Name] = node.Address
 		}
 	}
-	for _, node := range levels.OtherNodes(m.shards.Newest(), m.shards.Shard()) {
-		addresses[node.Name] = node.Address
+	for _, shard := range m.shards.Newest().Shards {
+		if shard.Number == m.shards.Shard() || shard.State == placement.Ended {
+			continue
+		}
+		for _, node := range shard.Nodes {
+			addresses[node.Name] = node.Address
+		}
 	}
 	get := func(ctx context.Context, name string) ([]byte, error) { return m.Dial().Get(ctx, addresses[name], uri) }
 	answers := map[string][]byte{}

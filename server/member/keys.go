@@ -7,7 +7,6 @@ import (
 	"net"
 	"path/filepath"
 
-	"github.com/varve-db/varve/cluster/levels"
 	"github.com/varve-db/varve/cluster/strong"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/replica/repair"
@@ -23,7 +22,6 @@ const (
 
 // keysPart is what a member keeps to protect its copy of the keyspaces.
 type keysPart struct {
-	levels *levels.Levels
 	keeper *spans.Keeper
 	gaps   gaps.Feed
 }

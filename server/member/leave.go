@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/cluster/directory"
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
@@ -77,7 +78,7 @@ func applyAll(ctx context.Context, o Options, store kv.Engine, was join.Copy, op
 	m := &Member{options: o, store: store}
 	m.samples = m.newSamples()
 	m.samples.KeepDeletionsIn(store)
-	if m.catalog, err = OpenCatalog(store, o.Folder); err != nil {
+	if m.catalog, err = catalog.Open(store); err != nil {
 		return err
 	}
 	m.shards = new(Shards) // The log of a cluster that has shrunk to one shard has maps.

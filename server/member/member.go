@@ -124,7 +124,7 @@ func Enter(ctx context.Context, o Options) (m *Member, err error) {
 	m.node, err = join.Open(join.Options{
 		Port: m.port, Name: name, Address: m.given(), Nodes: o.Nodes(), Folder: o.Folder, Store: config.StoreFolder,
 		CopyRate: rate, Now: o.Now, MachineNow: o.Clock.Machine, Random: o.Random, Log: o.Log,
-		Verify: pebblekv.VerifyExcept, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: level,
+		Verify: pebblekv.VerifyExcept, Read: readStore, Free: pebblekv.FreeBytes, Problem: m.SetProblem, Level: cluster.Level,
 		Shards: m.shardOptions(), Aside: o.Aside, MayCopy: m.checkReleases,
 	})
 	if err != nil {
@@ -170,13 +170,12 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 		err = m.openShards()
 	}
 	if err == nil {
-		m.catalog, err = OpenCatalog(store, m.options.Folder)
+		m.catalog, err = catalog.Open(store)
 	}
 	if err != nil {
 		return err
 	}
 	m.completeAtStart = m.node.CompleteAt()
-	m.openLevels()
 	o := &m.options
 	opened := make(chan struct{}) // frames may come before there is a host
 	m.peers, err = wire.OpenPeers(m.port, wire.PeersOptions{
@@ -244,7 +243,7 @@ func (m *Member) Run(ctx context.Context) error {
 		Cluster: m.node.Cluster(), Port: m.port, Store: m.store, Keys: m.values.Group(), Log: o.Log,
 		Leader: func() string { return m.group(join.GroupValues).View().Address },
 	}
-	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, large.Run, m.keys.levels.Run, m.keepKeys}
+	jobs := []func(context.Context) error{m.samples.Run, m.duties, m.report, m.compare, m.repair, large.Run, m.keepKeys}
 	jobs = append(jobs, m.awaitComplete, m.followFounder, m.confirm, m.probe, m.serveCalls, m.keepListed, m.keepTime)
 	jobs = append(jobs, m.shards.Leaders.Run, m.shards.mover.Run, m.yieldToSuccessor)
 	failed := make(chan error, len(jobs))
@@ -305,7 +304,6 @@ func (m *Member) report(ctx context.Context) error {
 		figures := cluster.Figures{Applied: map[uint16]uint64{}}
 		m.samples.FitReplicas(limits.smallest(m.name, m.samples.Log().Status().Members, m.heardInShard()))
 		figures.Hints = cluster.Hints{Leads: m.Leads(join.GroupSamples), Map: m.shards.Logged().Revision}
-		figures.Hints.Uses = m.keys.levels.Used()
 		figures.Hints.Process = m.shards.process.Load()
 		figures.Hints.MemoryLimit = m.options.Memory.Limit()
 		figures.Hints.ClockSkew = m.options.Clock.Skew()

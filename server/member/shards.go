@@ -59,7 +59,6 @@ func (m *Member) Replica() *replica.Replica { return m.samples }
 
 // applyingMap adds the rows that change together with the map.
 func (m *Member) applyingMap(before, after *placement.Map, b *kv.Batch) error {
-	directory.MarkFormat(after, b)
 	m.samples.NoteNewShards(before, after, b)
 	return m.shards.mover.Applying(before, after, b)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/varve-db/varve/cluster"
+	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/keyspace"
 	"github.com/varve-db/varve/server/config"
@@ -78,4 +79,16 @@ func (m *Member) PublishedSettings() (byNode map[string]map[string]string, all b
 		}
 	}
 	return byNode, all
+}
+
+// logMembers returns the members of both logs, each once.
+func (m *Member) logMembers() (all []log.Member) {
+	for _, g := range m.Logs() {
+		for _, one := range g.Status().Members {
+			if !slices.ContainsFunc(all, func(other log.Member) bool { return other.ID == one.ID }) {
+				all = append(all, one.Member)
+			}
+		}
+	}
+	return all
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/varve-db/varve/cluster"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/replica/join"
 )
 
@@ -82,11 +81,10 @@ func (m *Member) startGossip(ctx context.Context, place cluster.Place) (*cluster
 		return addresses
 	}
 	self := cluster.Node{
-		Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Level: level, Place: place,
+		Name: m.name, RaftID: m.node.ID(), Address: m.node.Address(), HTTP: o.HTTP, Version: o.Version, Place: place,
 	}
 	members, err := cluster.Join(ctx, m.port, cluster.Options{
 		Node: self, Located: m.node.Address, Seeds: o.Nodes(), Listed: listed, Notes: m.board.get, Now: o.Now, Log: o.Log,
-		LevelMin: feature.Oldest.Level(),
 	})
 	m.gossip.Store(members)
 	return members, err

@@ -8,34 +8,31 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/cluster"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 // A rolling upgrade must not skip releases (ADR 0171). This file keeps a node from working with members of the cluster
-// whose release is older than feature.OldestRelease, and tells the operator what to upgrade.
+// whose release is older than cluster.OldestRelease, and tells the operator what to upgrade.
 //
 //  1. A starting node exits if such a member runs. It checks that before it changes its data directory.
 //  2. A running node treats such a member as stopped: it exchanges no Raft messages with it, and sends it no requests.
-//
-// Members announce their release by gossip as a level, which is a version number that rises with each new feature.
 
 // ErrTooOld means that a running member has a release which does not work beside this version.
 var ErrTooOld = errors.New("a running cluster takes one release at a time")
 
 const (
 	problemTooOld = "too-old"
-	upgradeGuide  = "See docs/operating/CLUSTER-CHANGES.md#rolling-restart-or-upgrade"
+	upgradeGuide  = "See docs/reference/OLD-RELEASES.md#a-cluster-with-old-nodes"
 )
 
 // checkReleases fails with ErrTooOld if a member that is too old runs. A starting node calls it (case 1 above).
 func (m *Member) checkReleases(ctx context.Context) error {
-	old, found := cluster.FindTooOld(ctx, m.port, m.options.Nodes(), feature.Oldest.Level())
+	old, found := cluster.FindTooOld(ctx, m.port, m.options.Nodes())
 	if !found {
 		return nil
 	}
-	release, next := feature.ReleaseOf(old.Level)
-	return fmt.Errorf("%w: %s at %s runs release %s. Upgrade all nodes to %s first, or stop all nodes and upgrade them at once. "+
-		"This node has not changed its data. %s", ErrTooOld, old.Name, old.Address, release, next, upgradeGuide)
+	return fmt.Errorf("%w: %s at %s runs version %s. Upgrade all nodes release by release to %s first, "+
+		"or stop all nodes and upgrade them at once. This node has not changed its data. %s",
+		ErrTooOld, old.Name, old.Address, old.Version, cluster.OldestRelease, upgradeGuide)
 }
 
 // tooOld returns the running members that are too old. It returns none before the gossip has started.
@@ -56,8 +53,7 @@ func (m *Member) refusesID(id uint64) bool {
 func (m *Member) checkAddress(address string) error {
 	for _, n := range m.tooOld() {
 		if n.Address == address {
-			release, _ := feature.ReleaseOf(n.Level)
-			return fmt.Errorf("%s runs release %s, and %w", n.Name, release, ErrTooOld)
+			return fmt.Errorf("%s runs version %s, and %w", n.Name, n.Version, ErrTooOld)
 		}
 	}
 	return nil
@@ -71,8 +67,7 @@ func (m *Member) reportTooOld() {
 		const namesMax = 5
 		var names []string
 		for _, n := range old[:min(len(old), namesMax)] {
-			release, _ := feature.ReleaseOf(n.Level)
-			names = append(names, fmt.Sprintf("%s (release %s)", n.Name, release))
+			names = append(names, fmt.Sprintf("%s (version %s)", n.Name, n.Version))
 		}
 		text = fmt.Sprintf("It refuses %s, because %v. Restart each refused node with the release of the others. %s",
 			strings.Join(names, ", "), ErrTooOld, upgradeGuide)

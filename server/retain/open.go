@@ -12,37 +12,26 @@ import (
 	"github.com/varve-db/varve/server/member"
 )
 
-// openedFile is in the store's folder and holds the name of the engine's file OPTIONS-<number>.
-// The engine writes that file anew whenever it opens the store for writing. So another number
-// shows that a version which does not record its retention settings has opened the store.
+// openedFile is in the folder of a store that a release up to 0.9.0 has written, and holds the name of the engine's
+// file OPTIONS-<number>. The engine writes that file anew whenever it opens the store for writing. So another number
+// shows that a release which does not record its retention settings has opened the store since.
 const openedFile = "OPENED"
 
-// OpenStore opens a store for writing. It forgets a single node's stored retention settings if an
-// earlier version has opened the store since: that one may have kept more.
+// OpenStore opens a store for writing. Before a store of an earlier data format gets the current one, OpenStore
+// removes what the oldest releases may have left outdated. Those cannot open the store afterwards.
 func OpenStore(dir string, o pebblekv.Options) (*pebblekv.Store, error) {
-	path := filepath.Join(dir, openedFile)
-	recorded, _ := os.ReadFile(path) // without it the store counts as opened by another version
-	before, used := lastOpening(dir)
-	note := ReadNote(dir)
-	store, err := pebblekv.Open(dir, o)
-	if err != nil {
-		return nil, err
+	last, used := lastOpening(dir)
+	o.BeforeRaise = func(store *pebblekv.Store) error {
+		if err := voidNote(dir, last); err != nil {
+			return err
+		}
+		recorded, _ := os.ReadFile(filepath.Join(dir, openedFile)) // Without it the store counts as opened by such a release.
+		if used && string(recorded) != last {
+			return forget(store) // That release may have kept more.
+		}
+		return nil
 	}
-	if used && string(recorded) != before {
-		err = forget(store)
-	}
-	if err == nil {
-		now, _ := lastOpening(dir)
-		err = os.WriteFile(path, []byte(now), 0o600)
-	}
-	if note != nil {
-		err = errors.Join(err, WriteNote(dir, note))
-	}
-	// No such failure may keep a full or damaged store from being opened. The next start tries again.
-	if err != nil && o.Logger != nil {
-		o.Logger.Warn("opening of the store not recorded", "err", err)
-	}
-	return store, nil
+	return pebblekv.Open(dir, o)
 }
 
 // lastOpening returns the name of the newest OPTIONS file, and whether the store was ever opened

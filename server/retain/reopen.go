@@ -9,7 +9,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/retention"
@@ -24,7 +23,6 @@ const reopenPause = 30 * time.Second
 
 // Days opens the dropped days of this shard. member.Member implements it.
 type Days interface {
-	Use(feature.Feature) error
 	Reopen(context.Context) error
 }
 
@@ -112,9 +110,6 @@ func (r *Retention) obstacleToReopening() (string, error) {
 		return "history moves between shards: import again when varve cluster status shows no move, or after varve cluster cancel", nil
 	case r.cluster.AnyFull(): // That node may need the others' horizon to free space.
 		return "the disk of a node is full: make space there, and import again", nil
-	}
-	if err := r.cluster.Use(feature.Reopening); err != nil {
-		return fmt.Sprintf("an older release cannot open them (%v): upgrade and start all nodes, and import again", err), nil
 	}
 	return "", nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/bubble"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/tenant"
@@ -29,7 +28,6 @@ type shard struct {
 	retention *Retention
 	settings  atomic.Pointer[config.Common]
 	changed   func()
-	older     error
 	reopened  atomic.Int32
 }
 
@@ -46,8 +44,6 @@ func (s *shard) Settle(_ context.Context, c config.Common) error {
 	s.changed()
 	return nil
 }
-
-func (s *shard) Use(feature.Feature) error { return s.older }
 
 func (s *shard) Reopen(ctx context.Context) error {
 	s.reopened.Add(1)
@@ -132,9 +128,6 @@ func TestDaysStayClosedUntilAllShardsCanOpenThem(t *testing.T) {
 				t.Errorf("%q (%v), want %q; closed: %t, %t", got, err, want, a.HasClosedDays(), b.HasClosedDays())
 			}
 		}
-		second.older = errors.New("n2 runs an older version")
-		wants("n2 runs an older version")
-		second.older = nil
 		wants("")
 		second.Stop()
 		wants("shard 2 does not respond")

@@ -15,8 +15,6 @@ import (
 
 	"github.com/varve-db/varve/archive/catalog"
 	"github.com/varve-db/varve/internal/s3test"
-	"github.com/varve-db/varve/kv/pebblekv"
-	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/member"
 )
 
@@ -133,10 +131,10 @@ func TestAFollowerKeepsWhatItCannotFindInTheArchive(t *testing.T) {
 
 func TestNoDayLeavesForAnUnsafeBucket(t *testing.T) {
 	withArchive(t, layout{reference: true}, func(f *fleet, s3 *s3test.Server) {
-		format := func() int { return pebblekv.FormatIn(filepath.Join(f.nodes[1].folder, config.StoreFolder)) }
+		archived := func() bool { return !strings.Contains(f.fileOf(1, "store/FORMAT"), "no_archive") }
 		stays := func(why string, wait time.Duration) {
 			time.Sleep(wait)
-			if f.archiveDrops(1) > 0 || format() != 1 {
+			if f.archiveDrops(1) > 0 || archived() {
 				f.t.Fatalf("a day was archived though %s", why)
 			}
 			f.write(1, presentLine())
@@ -165,8 +163,8 @@ func TestNoDayLeavesForAnUnsafeBucket(t *testing.T) {
 		}
 		s3.Set(s3test.Faults{})
 		f.sameOld(1)
-		if left, _ := filepath.Glob(filepath.Join(f.nodes[1].folder, "spill", "archive", "archive-*")); len(left) > 0 || format() != 10 {
-			f.t.Errorf("the folder has the format %d, and the temporary files %q", format(), left)
+		if left, _ := filepath.Glob(filepath.Join(f.nodes[1].folder, "spill", "archive", "archive-*")); len(left) > 0 || !archived() {
+			f.t.Errorf("the folder knows of its archive: %t, and has the temporary files %q", archived(), left)
 		}
 
 		f.nodes[1].flags = []string{"--archive.to=s3://" + s3test.Bucket + "/wrong"}

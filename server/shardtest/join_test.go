@@ -36,7 +36,6 @@ func TestSparesBecomeAShardWithTheSettingsOfTheCluster(t *testing.T) {
 		if strings.Contains(metrics, "varve_cluster_ready") {
 			f.t.Error("a spare has varve_cluster_ready, which raises an alert")
 		}
-		f.contains("FORMAT", f.fileOf(2, "store/FORMAT"), `"format":1`)
 
 		f.form(2, 4, 5, 6)
 		m := f.current()
@@ -51,7 +50,6 @@ func TestSparesBecomeAShardWithTheSettingsOfTheCluster(t *testing.T) {
 		}
 		want, _ := f.member(1).Settings()
 		for i := 1; i <= 6; i++ {
-			f.contains("FORMAT", f.fileOf(i, "store/FORMAT"), `"format":2`)
 			if got, _ := f.member(i).Settings(); len(want.Differences(got)) > 0 {
 				f.t.Errorf("n%d obeys %v", i, want.Differences(got))
 			}

@@ -3,8 +3,6 @@ package shardtest
 import (
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -12,7 +10,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/keys/document"
-	"github.com/varve-db/varve/server/config"
 )
 
 // countUp writes rising numbers to paths at a node, and reads each back. Stop returns the longest wait for that.
@@ -80,11 +77,6 @@ func TestKeysFollowGrowAndDrainUnderLoad(t *testing.T) {
 		f.contains("the status", f.sharding(3).Keys, "the database shop", "the keyspace split", "the keyspace whole")
 		f.contains("the status", f.get(3, "/api/v1/status/cluster"),
 			`"parts":[{"shard":1,"slots":8192},{"shard":2,"slots":8192}],"slotsLeft":0`)
-		for i := 1; i <= 4; i++ {
-			format, err := os.ReadFile(filepath.Join(f.nodes[i].folder, config.StoreFolder, "FORMAT"))
-			f.must(err)
-			f.contains("FORMAT of "+f.nodes[i].name, string(format), `"format":3`)
-		}
 
 		f.awaitNoHolds()
 		f.demand(1, http.MethodPost, commands+"pause", "")

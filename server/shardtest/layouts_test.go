@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,11 +12,8 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/seeds"
-	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/server"
-	"github.com/varve-db/varve/server/config"
 )
 
 func asTenant(name string) []string { return []string{"X-Scope-OrgID", name} }
@@ -126,9 +122,6 @@ func TestLayoutsAreChosenOrRefusedWithTheReason(t *testing.T) {
 			f.t.Helper()
 			f.contains(query, f.ask(1, http.MethodPost, commands+"layout?"+query, ""), wanted...)
 		}
-		raised := func(i int) bool {
-			return pebblekv.FormatIn(filepath.Join(f.nodes[i].folder, config.StoreFolder)) == feature.Scale.Format()
-		}
 		now := time.Now()
 		f.write(1, jobSeries(now)+fmt.Sprintln(`m{job="j1"} 1`, now.UnixMilli()))
 		answers("layout=whole", "400", "name either a tenant")
@@ -138,10 +131,10 @@ func TestLayoutsAreChosenOrRefusedWithTheReason(t *testing.T) {
 		answers("tenant=a&layout=split&by=job,job", "400", "twice")
 		answers("tenant=anonymous&layout=split", "200")
 		answers("tenant=anonymous&layout=split&by=job&dry_run=true", `"series":28,"lacking":3,"largest":4,"labels":"{job=\"j1\"}"`)
-		if f.current().Revision != 0 || raised(1) {
-			f.t.Fatal("the map or the format has changed without a layout")
+		if f.current().Revision != 0 {
+			f.t.Fatal("the map has changed without a layout")
 		}
-		answers("tenant=anonymous&layout=whole", "200", "raises the data format")
+		answers("tenant=anonymous&layout=whole", "200")
 		answers("tenant=anonymous&layout=split&by=job", "200")
 		comeback{shard: 1, how: byRestore}.keep(f, place)()
 		f.awaitReady(1)
@@ -151,9 +144,6 @@ func TestLayoutsAreChosenOrRefusedWithTheReason(t *testing.T) {
 		f.awaitReady(2)
 		answers("tenant=anonymous&layout=whole", "409", "keeps its layout")
 		f.contains("the list", f.get(2, commands+"layout"), `{"tenant":"anonymous","layout":{"by":["job"]}}`, `{"whole":true},"shard":`)
-		if !raised(1) || !raised(2) {
-			f.t.Error("an older release would open a folder")
-		}
 		for _, query := range []string{
 			`m{job="j1"}`, `sum(m{job=~"j1|j2|j3"}) / sum(m{job="j4"})`, `m{job=""}`, `sum(m{job="a",job="b"})`, `absent(m{job="a",job="b"})`,
 			`m{job="j1"} or info(label_replace(vector(1), "job", "j2", "", ""))`, `info(m{job="j1"})`, `max_over_time(sum(m{job="j5"})[5m:1s])`, `vector(1)`,

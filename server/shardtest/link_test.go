@@ -2,8 +2,6 @@ package shardtest
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -24,11 +22,6 @@ func TestRegionsSeeEachOtherThroughFailures(t *testing.T) {
 		eu.contains("metrics", eu.get(1, "/metrics"), `varve_region_up{peer="us"} 1`, `varve_region_clock_offset_seconds{peer="us"} -2`)
 		if !bytes.Contains(w.crossed(eu, us), []byte(`"route":"hello"`)) {
 			t.Error("the tap has seen no hello")
-		}
-		for i := 1; i <= 3; i++ {
-			format, err := os.ReadFile(filepath.Join(us.nodes[i].folder, "store", "FORMAT"))
-			us.must(err)
-			us.contains("FORMAT", string(format), `"format":4`)
 		}
 
 		us.kill(1)
@@ -64,16 +57,5 @@ func TestPeersFollowAReload(t *testing.T) {
 		}
 		twin := w.clone(eu, eu.copyFolder(1))
 		twin.await("the pings of a copy", func() bool { return twin.peer(1, "us").State == region.StateUp })
-	})
-}
-
-// Its log may get records with the flags of regions.
-func TestANodeWithoutARegionFollowsTheFormat(t *testing.T) {
-	flags := map[int][]string{1: {"--region.name=eu", "--region.listen=127.0.0.1:7482"}}
-	withFleet(t, layout{shards: []int{2}, flagsOf: flags}, func(f *fleet) {
-		f.await("format 4", func() bool {
-			format, err := os.ReadFile(filepath.Join(f.nodes[2].folder, "store", "FORMAT"))
-			return err == nil && bytes.Contains(format, []byte(`"format":4`))
-		})
 	})
 }

@@ -2,8 +2,6 @@ package shardtest
 
 import (
 	"net/http"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/varve-db/varve/cluster/placement"
@@ -14,18 +12,8 @@ func TestViewsSurviveAFailoverAJoinAndARestore(t *testing.T) {
 	l, place := backedUp(t, 0, 3, 1)
 	l.reference = false
 	withFleet(t, l, func(f *fleet) {
-		format := func(folder string) string {
-			text, err := os.ReadFile(filepath.Join(folder, "store", "FORMAT"))
-			f.must(err)
-			return string(text)
-		}
-		if floor := f.member(1).LevelFloor(); floor < 9 {
-			t.Fatalf("the nodes have level %d", floor)
-		}
-		f.contains("FORMAT without views", format(f.nodes[2].folder), `"format":2`)
 		first := f.demand(4, http.MethodPut, path, body, "X-Scope-OrgID", "team").header.Get("ETag")
 		f.contains("the view", f.get(2, path, "X-Scope-OrgID", "team"), "200 ", "Orders")
-		f.contains("FORMAT with a view", format(f.nodes[2].folder), `"format":5`)
 		f.contains("another tenant's", f.get(4, path), "404 ")
 		f.contains("an import at another shard", f.demand(4, http.MethodPost, grafanaRoute, grafanaFile("mean")), `"created"`)
 
@@ -40,11 +28,9 @@ func TestViewsSurviveAFailoverAJoinAndARestore(t *testing.T) {
 		f.start(old)
 		f.awaitReady(old)
 		f.contains("a copy", f.get(old, path+"?stale=1h", "X-Scope-OrgID", "team"), "200 ", "Orders")
-		f.contains("its FORMAT", format(f.nodes[old].folder), `"format":5`)
 
 		f.backUp(1, place)
 		folder, _ := f.restoredFolder(place)
-		f.contains("the FORMAT of a backup", format(folder), `"format":5`)
 		restored := f.addRestored(folder, 1, 0)
 		f.await("the restored view", func() bool { return f.get(restored, path, "X-Scope-OrgID", "team").code == http.StatusOK })
 		f.contains("the restored import", f.get(restored, "/api/v1/views/Sales"), `"reduce":"mean"`, `"uid":"sales"`)

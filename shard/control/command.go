@@ -12,7 +12,6 @@ import (
 
 	"github.com/varve-db/varve/cluster/call"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 )
 
 // What callers branch on.
@@ -241,11 +240,6 @@ func (c *Control) obey(ctx context.Context, o order) (r receipt, err error) {
 		loses := o.ID != 0 && o.LoseData && len(next.Gives(o.Shard)) > 0 && c.options.Inquiry.GiveUp != nil
 		if r.Outcome, err = decide(next); err != nil && !errors.Is(err, errDone) {
 			return refuse(err)
-		}
-		if err == nil && o.ID != 0 && next.Scaled() {
-			if err := c.options.Use(feature.Scale); err != nil {
-				return refuse(err)
-			}
 		}
 		if err == nil && loses {
 			return c.options.Inquiry.GiveUp(ctx, o.Shard)

@@ -12,7 +12,6 @@ import (
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/cluster/members"
 	"github.com/varve-db/varve/cluster/placement"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/shard/keymove"
 	"github.com/varve-db/varve/shard/move"
 )
@@ -93,8 +92,6 @@ type Options struct {
 	Measure func(days bool, keys []placement.Name) (u placement.Usage, full bool, err error)
 	Spares  func() []Spare
 	Inquiry Inquiry
-	// Use returns nil if all nodes understand a feature, and keeps older nodes from joining afterwards.
-	Use func(feature.Feature) error
 	// Roster returns how the nodes of this shard stand, if this node leads it.
 	Roster func() []placement.Presence
 	// Describe records the first shard's nodes and ID in an edit of the map.

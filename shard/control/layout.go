@@ -141,9 +141,6 @@ func (f *facts) layout(m *placement.Map, known []string, crowd placement.Crowd) 
 	if to.Whole && name != "" {
 		change.Shard = m.Owners()[placement.WholeSlot(name)]
 	}
-	if !m.Scaled() {
-		o.Warnings = append(o.Warnings, "the first layout raises the data format, so release 0.3.0 cannot open the folders afterwards")
-	}
 	_, listed := m.Layouts.Tenants[name]
 	switch {
 	case to.Equal(change.From) && (name == "" || change.Known || listed):

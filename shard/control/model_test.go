@@ -18,7 +18,6 @@ import (
 	"github.com/varve-db/varve/cluster/lead/leadtest"
 	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/internal/bubble"
-	"github.com/varve-db/varve/internal/feature"
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/shard/move"
 )
@@ -145,7 +144,6 @@ func (w *world) options(i int) Options {
 		Shard: placement.First, Group: &w.groups[i], Maps: nodeMaps{w, i}, Calls: w, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		Settings: func() Settings { return locked(w, func() Settings { return w.settings }) },
 		Spares:   func() []Spare { return locked(w, func() []Spare { return slices.Clone(w.spares) }) },
-		Use:      func(feature.Feature) error { return nil },
 		Roster: func() []placement.Presence {
 			return locked(w, func() []placement.Presence { return w.rosterLocked(1) })
 		},
