@@ -23,7 +23,7 @@ import (
 const lookupMax, lookupsMax = time.Second, 3 * time.Second
 
 // advertised returns the IP address that memberlist demands of this node. Others use it until they have reached
-// the node by its name. Nodes up to 0.7.0 use no other.
+// the node by its name.
 func advertised(ctx context.Context, port *wire.Port, address string, seeds []string) (netip.AddrPort, error) {
 	bound, err := netip.ParseAddrPort(port.Addr().String())
 	if err != nil {

@@ -64,7 +64,6 @@ func TestDialectOnWindowsEqualsSamplesOrWarns(t *testing.T) {
 		}
 		s.addWindows()
 		for i, r := range requests {
-			shards.guessing = i%3 == 0
 			got, warnings := s.answer(engine, []Columnar{from, shards}[s.IntN(2)], r)
 			if d := firstDifference(got, wanted[i]); d != "" || strings.Contains(warnings, "gone") {
 				t.Errorf("seed %d, beside samples, %s from %v by %v: %s %s", seed, r.Query, r.Start.UnixMilli(), r.Step, d, warnings)
@@ -73,7 +72,6 @@ func TestDialectOnWindowsEqualsSamplesOrWarns(t *testing.T) {
 		s.downsample()
 		warned := 0
 		for i, r := range requests {
-			shards.guessing = i%3 == 0
 			got, warnings := s.answer(engine, []Columnar{from, shards}[s.IntN(2)], r)
 			if strings.Contains(warnings, "gone") {
 				warned++

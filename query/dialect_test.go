@@ -51,7 +51,6 @@ func TestDialectOnBothExecutorsAndOverShards(t *testing.T) {
 			p := pairs[n%len(pairs)]
 			r = inDialect(t, p.one, r)
 			want := ask(t.Context(), p.reference, whole, r).sorted()
-			shards.older = n%3 == 0
 			for _, from := range []Columnar{whole, shards} {
 				if d := difference(want, ask(t.Context(), p.many, from, r).sorted()); d != "" {
 					t.Fatalf("seed %d, %s, %T: %s, step %v: %s", seed, p.name, from, r.Query, r.Step, d)

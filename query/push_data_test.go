@@ -1,7 +1,6 @@
 package query
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"testing"
@@ -24,8 +23,6 @@ type fleet struct {
 	shards    []Columnar
 	evaluator *Engine
 	by        []string // of the layout
-	older     bool     // the shards lack MetricsQL, as release 0.6.0 does
-	guessing  bool     // the evaluators are of release 0.7.0
 }
 
 // shardOf deals series out by their slots.
@@ -88,15 +85,12 @@ type fleetQuerier struct {
 }
 
 func (q fleetQuerier) Shards() exec.Shards {
-	return exec.Shards{LacksDialect: q.fleet.older, LacksResampling: q.fleet.guessing, By: q.fleet.by}
+	return exec.Shards{By: q.fleet.by}
 }
 
 func (q fleetQuerier) Evaluators(context.Context, int64, int64) (all []Evaluator, _ error) {
 	for k, shard := range q.fleet.shards {
 		all = append(all, Evaluator{Shard: k + 1, Run: func(ctx context.Context, request []byte, receive func([]byte) error) error {
-			if q.fleet.older && bytes.Contains(request, []byte("metricsql_")) || q.fleet.guessing && bytes.Contains(request, []byte("SamplesFrom")) {
-				return plan.ErrCorrupt
-			}
 			view, err := shard.Columns(q.mint, q.maxt)
 			if err != nil {
 				return err

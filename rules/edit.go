@@ -63,8 +63,6 @@ func (r *Ruler) Parse(namespace string, content []byte) (Draft, error) {
 		err = fmt.Errorf("group %q has no rules", g.Name)
 	case g.Interval != 0 && time.Duration(g.Interval) < intervalMin:
 		err = fmt.Errorf("the interval is %s: use at least %s", g.Interval, intervalMin)
-	case g.OfVmalert: // Older nodes have to load the stored text too.
-		text, err = definition.Encode(g.Written)
 	}
 	if err != nil {
 		return Draft{}, fmt.Errorf("%w: %w", ErrInvalid, err)

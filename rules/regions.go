@@ -72,19 +72,6 @@ func fingerprint(r *rule) uint64 {
 	return xxhash.Sum64String(r.identity + "\xff" + r.inputs.Query + "\xff" + hold)
 }
 
-// hostAlertFingerprints are those of release 0.7.0, for the built-in alerts whose expressions have changed since.
-// With other fingerprints, two regions would both page while only one of them is upgraded.
-var hostAlertFingerprints = map[string]uint64{
-	"HostRestartsOften":  0x9f90751e32089e97,
-	"HostCPUBusy":        0xf0b10ecf0d823af4,
-	"HostMemoryLow":      0xcfe681067628e85b,
-	"HostDiskAlmostFull": 0x00201051fc986aef,
-	"HostInodesLow":      0xa77409f15dd4e6ca,
-	"HostDiskReadOnly":   0x91484cf1facdc25b,
-	"HostNetworkErrors":  0xb05f6e9e02f980e9,
-	"HostDiskFillsSoon":  0xbc35677169210143,
-}
-
 // claimOf names an alert in a state. The claim of a rule is its fingerprint.
 func claimOf(rule uint64, alert labels.Labels, state promrules.AlertState) uint64 {
 	return xxhash.Sum64(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{byte(state)}, rule), alert.Hash()))

@@ -9,8 +9,6 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 	promrules "github.com/prometheus/prometheus/rules"
-
-	"github.com/varve-db/varve/rules/definition"
 )
 
 // besidePeer runs an alert of us in eu. The rule works in us, and say sets the state of its alert there.
@@ -30,16 +28,6 @@ func besidePeer(t *testing.T, test func(n *node, say func(promrules.AlertState))
 		n.on.Store(true)
 		test(n, func(s promrules.AlertState) { state.Store(uint64(s)) })
 	})
-}
-
-func TestABuiltinAlertIsClaimedAsInTheLastRelease(t *testing.T) {
-	released := definition.Parser{}.File("0.7.0", []byte(`groups: [{name: hosts, labels: {builtin: hosts}, rules: [{alert: HostMemoryLow,
-  expr: node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.05, for: 10m, labels: {severity: warning}}]}]`))
-	want := newRules(&released.Groups[0])[0].fingerprint
-	builtin := definition.Parser{}.Files([]string{definition.HostAlerts})[0]
-	if !slices.ContainsFunc(newRules(&builtin.Groups[0]), func(r *rule) bool { return r.fingerprint == want }) {
-		t.Errorf("no built-in alert has the fingerprint %#x", want)
-	}
 }
 
 func TestAnAlertThatThePeerLacksIsSentWithinItsRound(t *testing.T) {

@@ -83,9 +83,6 @@ func newRules(d *definition.Group) []*rule {
 		} else {
 			r.alerting = newAlerting(text, r.labels, d.Stored)
 			r.fingerprint = fingerprint(r)
-			if released, ok := hostAlertFingerprints[r.name]; ok && d.Source == definition.HostAlerts {
-				r.fingerprint = released
-			}
 			r.inputs.Unnamed = r.inputs.Unnamed || r.alerting.queries()
 		}
 		list[i] = r

@@ -68,7 +68,7 @@ type Options struct {
 	// Append returns ErrBacklog. Those that wait for a deletion count by their size. Default 4.
 	BacklogMax int
 	// CompressLog compresses large records of the database's own log. Records of a shared
-	// log stay plain, because a replica of the first release could not read them.
+	// log stay plain.
 	CompressLog bool
 	// CompressStarts does so only for large batches with start timestamps.
 	CompressStarts bool

@@ -43,7 +43,7 @@ func (e envelope) seal(method string, body []byte) call.Request {
 	for _, text := range [...]string{e.from, e.to, e.stored, e.route} {
 		sealed = append(binary.AppendUvarint(sealed, uint64(len(text))), text...)
 	}
-	return call.Request{Method: method, Version: takesLosses, Body: append(binary.AppendUvarint(sealed, e.version), body...)}
+	return call.Request{Method: method, Body: append(binary.AppendUvarint(sealed, e.version), body...)}
 }
 
 // Handle has a server pass the calls of other nodes to s.

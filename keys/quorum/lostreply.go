@@ -12,12 +12,9 @@ import (
 
 // A node that is complete again counts in quorums, even if its news has reached nobody. So its rows travel with the
 // loss that it knows, and the caller stores that loss before it uses them.
-const (
-	// takesLosses is the call.Request.Version of each call. Without it, releases up to 0.8.0 attach no loss.
-	takesLosses = 1
-	// lossFollows begins no answer of keys/antientropy. The news follows as JSON behind its size, and then the answer.
-	lossFollows = 0xff
-)
+
+// lossFollows begins no answer of keys/antientropy. The news follows as JSON behind its size, and then the answer.
+const lossFollows = 0xff
 
 // attachLoss puts a keyspace's loss, if it has one, before an answer that was read earlier.
 func (s *Service) attachLoss(e envelope, answer []byte) []byte {

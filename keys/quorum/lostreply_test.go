@@ -14,7 +14,7 @@ func TestTheBytesOfACallAndOfItsReplyWithALoss(t *testing.T) {
 	withIdle(t, nil, func(s idle) {
 		ctx := context.Background()
 		e := envelope{"n2", "n1", "s/a", antientropy.RoutePage, 7}
-		if r := e.seal(methodSync, []byte("body")); string(r.Body) != "\x02n2\x02n1\x03s/a\x04page\x07body" || r.Version != 1 {
+		if r := e.seal(methodSync, []byte("body")); string(r.Body) != "\x02n2\x02n1\x03s/a\x04page\x07body" {
 			s.t.Errorf("the request is %+v", r)
 		}
 		_, err := s.editLoss(ctx, e.stored, func(_ *crdt.Tx, l *loss) { l.raise(time.Unix(1, 0)) })

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/kv/keyspace"
@@ -50,12 +49,6 @@ func levelFilter(level int) filterPolicy {
 		return filterPolicy{keyValueBits: keyValueLastBits}
 	}
 	return filterPolicy{keyValueBits: keyValueBits, otherBits: otherBits}
-}
-
-// oldFilters reads the filters of tables that the first release wrote.
-func oldFilters() map[string]pebble.FilterPolicy {
-	old := bloom.FilterPolicy(otherBits)
-	return map[string]pebble.FilterPolicy{old.Name(): old}
 }
 
 // Name is stored in each table. A version that does not know it reads the table without its filter.

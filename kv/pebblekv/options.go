@@ -148,7 +148,6 @@ func (o Options) pebbleOptions() *pebble.Options {
 		L0CompactionThreshold:       8, // half as many tables over each other
 		L0StopWritesThreshold:       36,
 		LBaseMaxBytes:               baseBytes,
-		Filters:                     oldFilters(),
 		ReadOnly:                    o.ReadOnly,
 		MaxOpenFiles:                o.openFiles(),
 		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, o.compactions() },

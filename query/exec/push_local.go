@@ -9,16 +9,11 @@ import (
 	"github.com/prometheus/common/model"
 	"github.com/prometheus/prometheus/promql/parser"
 
-	"github.com/varve-db/varve/internal/metricsql/native"
 	"github.com/varve-db/varve/query/plan"
 )
 
 // Shards is what the planner knows of the evaluators.
 type Shards struct {
-	// LacksDialect says that one of them does not know the functions of package native.
-	LacksDialect bool
-	// LacksResampling says that one of them does not know plan.Piece.SamplesFrom.
-	LacksResampling bool
 	// By are the labels of the tenant's layout. Series that have them all, with equal values, share an evaluator.
 	By []string
 
@@ -161,10 +156,6 @@ func (s Shards) obstacle(n *plan.Node) string {
 		default:
 			return s.scattered("matches", m.MatchingLabels, m.On)
 		}
-	case *parser.MatrixSelector:
-		if s.LacksResampling && slices.ContainsFunc(n.Selector.Pieces, func(p plan.Piece) bool { return p.SamplesFrom != 0 }) {
-			return "a shard runs an older release"
-		}
 	case *parser.Call:
 		return s.callObstacle(e)
 	}
@@ -172,9 +163,6 @@ func (s Shards) obstacle(n *plan.Node) string {
 }
 
 func (s Shards) callObstacle(e *parser.Call) string {
-	if s.LacksDialect && native.Is(e) {
-		return "a shard runs an older release"
-	}
 	switch e.Func.Name {
 	case "absent_over_time", "start_timestamp":
 	case "histogram_quantile", "histogram_fraction":

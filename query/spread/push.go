@@ -45,14 +45,7 @@ func (q *Querier) Evaluators(_ context.Context, mint, maxt int64) ([]query.Evalu
 
 // Shards implements query.Sharded. An evaluator has whole slots, also while they move, so the layout holds for it.
 func (q *Querier) Shards() exec.Shards {
-	lacks := func(has func(opened) bool) bool {
-		return slices.ContainsFunc(q.views.all(), func(h *handle) bool { return h.err == nil && !has(h.opened) })
-	}
-	return exec.Shards{
-		LacksDialect:    lacks(func(o opened) bool { return o.Dialect }),
-		LacksResampling: lacks(func(o opened) bool { return o.Resamples }),
-		By:              q.views.Map.Layout(q.views.Tenant).By,
-	}
+	return exec.Shards{By: q.views.Map.Layout(q.views.Tenant).By}
 }
 
 func (v *Views) push(ctx context.Context, p *pushed, receive func([]byte) error) error {

@@ -69,13 +69,8 @@ type opened struct {
 	Extent extent        `json:"extent"`
 	// Gaps are the tenant's, if the replica has another version.
 	Gaps []gap.Gap `json:"gaps,omitempty"`
-	// Filters is always set. Without it, releases up to 0.8.0 fetch the series of a query with a filter.
-	Filters bool `json:"filters,omitempty"`
-	// Combines is always set. Without it, those releases send no exec.Part.
-	Combines bool `json:"combines,omitempty"`
-	// Dialect says that the node evaluates MetricsQL's own functions.
-	Dialect bool `json:"dialect,omitempty"`
-	// Resamples says that it replaces their estimates from windows with the results of samples.
+	// Dialect and Resamples are always set. Without them, release 0.9.0 sends this shard no function of MetricsQL.
+	Dialect   bool `json:"dialect,omitempty"`
 	Resamples bool `json:"resamples,omitempty"`
 	// Archived is the catalog by which the replica may have dropped days.
 	Archived Archived `json:"archived,omitzero"`
@@ -117,7 +112,7 @@ func (n *Node) open(ctx context.Context, version uint64, o opening) (*View, open
 	placed := n.options.Directory.Logged()
 	excess := n.options.Directory.Excess(placed)
 	id, changes := replica.Tenant(o.Tenant)
-	reply := opened{Lag: lag, Health: replica.Health(), Since: math.MinInt64, Filters: true, Combines: true, Dialect: true, Resamples: true}
+	reply := opened{Lag: lag, Health: replica.Health(), Since: math.MinInt64, Dialect: true, Resamples: true}
 	reply.Moment = moment{Origin: n.origin + uint64(id), Version: version, Mark: changes.Mark()}
 	if list := n.options.Gaps.List(); list.Version() != o.Gaps {
 		reply.Gaps = list.Since(o.Tenant)

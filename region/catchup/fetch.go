@@ -72,7 +72,6 @@ func (t *term) fetch(j job, slice span, selectors []string) (got fetched, err er
 func (f *fetcher) read(q readRequest, each func(frame []byte) error) error {
 	q.Tenant = f.job.Tenant
 	q.Digest = f.digest
-	q.Whole = true
 	body, err := json.Marshal(q)
 	if err != nil {
 		return err

@@ -85,9 +85,7 @@ type echo struct {
 	GivenUp *int `json:"givenUp,omitempty"`
 	// Have is how far the region has the caller's samples.
 	Have int64 `json:"have,omitempty"`
-	// Spares is always set, because releases up to 0.8.0 fetch no spared writes without it. Doubts has the times in which
-	// deletions may not have spared later writes, by deletion.
-	Spares    bool                `json:"spares,omitempty"`
+	// Doubts has the times in which deletions may not have spared later writes, by deletion.
 	Doubts    map[uint64]span     `json:"doubts,omitempty"`
 	Pedigrees map[string]pedigree `json:"pedigrees,omitempty"` // by tenant
 	// Missed stands for the deletions that name the caller as a former holder.
@@ -286,7 +284,7 @@ func (t *term) serveHave(ctx context.Context, peer string, have int64) (echo, er
 	r, err := t.meet(ctx, peer, tenants, have)
 	told := echo{
 		Echo: r.Echo, Tenants: tenants, GivenUp: new(len(t.givenUp())),
-		Spares: true, Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{}, Missed: t.missedGaps(peer, tenants),
+		Doubts: t.doubtsFor(peer), Pedigrees: map[string]pedigree{}, Missed: t.missedGaps(peer, tenants),
 	}
 	for _, tenant := range tenants {
 		if facts := t.pedigreeOf(tenant).withoutSchedules(); len(facts) > 0 {
@@ -364,11 +362,9 @@ type spansRequest struct {
 }
 
 type spansReply struct {
-	Spans   []span `json:"spans"`
-	History span   `json:"history"`
-	// Whole is always set. Releases up to 0.8.0 take a region without it for one of release 0.3.0.
-	Whole bool     `json:"whole,omitempty"`
-	Facts pedigree `json:"facts,omitempty"`
+	Spans   []span   `json:"spans"`
+	History span     `json:"history"`
+	Facts   pedigree `json:"facts,omitempty"`
 	// Shared says that it has ever shared the tenant with a third region. Thirds has its haves of the present ones.
 	Shared bool             `json:"shared,omitempty"`
 	Thirds map[string]int64 `json:"thirds,omitempty"`

@@ -11,7 +11,6 @@ import (
 // describe completes the offer of a tenant's times with what its reader cannot get from here.
 func (t *term) describe(reply *spansReply, peer, tenant string) error {
 	all, err := t.standings()
-	reply.Whole = true
 	reply.Facts = t.pedigreeOf(tenant)
 	reply.Fading = t.fading(tenant)
 	reply.Thirds = map[string]int64{}

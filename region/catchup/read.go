@@ -39,11 +39,9 @@ const (
 var errIncomplete error = &region.Error{Code: "region-incomplete", Text: "the samples were read with a warning"}
 
 type readRequest struct {
-	Tenant string `json:"tenant"`
-	Digest string `json:"digest"`
-	Span   span   `json:"span"`
-	// Whole is always set. Without it, releases up to 0.8.0 leave out the metrics of rules.
-	Whole     bool     `json:"whole,omitempty"`
+	Tenant    string   `json:"tenant"`
+	Digest    string   `json:"digest"`
+	Span      span     `json:"span"`
 	Selectors []string `json:"selectors,omitempty"` // none: all series
 	Facts     pedigree `json:"facts,omitempty"`
 	// Extras asks for exemplars, in frames of rows without samples, and for metadata.

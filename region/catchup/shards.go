@@ -48,14 +48,12 @@ type Reply struct {
 	Restored bool           `json:"restored,omitempty"` // Another store has written Mark.
 	Spans    []span         `json:"spans,omitempty"`
 	Names    []string       `json:"names,omitempty"`
-	Listed   bool           `json:"listed,omitempty"` // Releases up to 0.8.0 drop their cuts after an opGaps without it.
 	Drained  bool           `json:"drained,omitempty"`
 	Breaks   forward.Breaks `json:"breaks,omitzero"`
 	Lags     []gap.Gap      `json:"lags,omitempty"`
 
 	Schedules []Schedule        `json:"schedules,omitempty"`
 	Groups    []status.Schedule `json:"groups,omitempty"`
-	Timed     bool              `json:"timed,omitempty"` // Releases up to 0.8.0 ignore both without it.
 }
 
 // Answer answers a question. This node has to lead its shard.
@@ -103,7 +101,7 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 
 func (t *term) answer(q Question) (r Reply, err error) {
 	if q.Op == opGaps {
-		return Reply{Listed: true}, nil
+		return r, nil
 	}
 	if q.Op == opRuns && len(q.Tenants) == 1 {
 		return r, t.learn(q.Tenants[0], running(q.Schedules, t.o.Now().UnixMilli())...)
@@ -186,7 +184,6 @@ func (s *Service) answerTenant(q Question, tenant string, r *Reply) error {
 				r.Schedules = append(r.Schedules, Schedule{one.Every, one.Phase, one.Metrics})
 			}
 		}
-		r.Timed = true
 		r.Groups = append(r.Groups, all...)
 		lost, unmarked := s.marksShowLoss()
 		r.Restored = lost

@@ -64,8 +64,6 @@ type report struct {
 	Verdict string                `json:"verdict,omitempty"`
 	Outside string                `json:"outside,omitempty"`
 	Parts   map[string]partReport `json:"parts,omitempty"`
-	// Ledgers is always set. Releases up to 0.8.0 take a region without it for one of release 0.3.0.
-	Ledgers bool `json:"ledgers,omitempty"`
 }
 
 type partReport struct {
@@ -181,13 +179,13 @@ func (s *state) settle(region string) {
 func (s *state) reportTo(peer string, prefixes uint64) report {
 	switch {
 	case s == nil:
-		return report{Verdict: undeclared, Ledgers: true}
+		return report{Verdict: undeclared}
 	case !s.names(peer) && s.Sites.Outside != sites.Pass:
 		return report{Verdict: stranger}
 	case prefixes != digest(s.Sites):
 		return report{Verdict: otherPrefixes}
 	}
-	r := report{Outside: s.Sites.Outside, Parts: map[string]partReport{}, Ledgers: true}
+	r := report{Outside: s.Sites.Outside, Parts: map[string]partReport{}}
 	for prefix, p := range s.Parts {
 		rule := s.rule(prefix)
 		r.Parts[prefix] = partReport{Regions: rule.Regions, Home: rule.Home, Promotion: p.Promotion, Admitted: p.Admitted, Ledger: p.Ledger}

@@ -129,8 +129,7 @@ func (a *awaiter) ask(ctx context.Context, pending []*newcomer, logs map[uint16]
 }
 
 func (c *newcomer) copies(p Progress, now time.Time) {
-	verifiesSilently := p.Done == p.Total && p.Unverified == 0 // as older versions do
-	if p != c.progress || verifiesSilently {
+	if p != c.progress {
 		c.advanced = now
 	}
 	c.progress = p
@@ -139,15 +138,6 @@ func (c *newcomer) copies(p Progress, now time.Time) {
 // catchesUp notes how far a running newcomer is. It has arrived when it has what was committed at the last look.
 func (a *awaiter) catchesUp(c *newcomer, h *hello, logs map[uint16]log.Status) {
 	has := h.Committed
-	if has == nil { // Of an older version only a leader knows it.
-		has = map[uint16]uint64{}
-		for id, s := range logs {
-			has[id] = s.Committed
-			if i := slices.IndexFunc(s.Members, func(m log.MemberStatus) bool { return m.ID == c.ID }); i >= 0 && s.Leader == s.ID {
-				has[id] = s.Members[i].Match
-			}
-		}
-	}
 	c.arrived = a.before != nil
 	for id := range logs {
 		lags := a.before == nil || has[id] < a.before[id].Committed

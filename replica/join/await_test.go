@@ -137,7 +137,7 @@ func TestLogsWaitForASlowCopy(t *testing.T) {
 	})
 }
 
-// The logs do not wait on a disk without room, nor on an older version.
+// The logs do not wait on a disk without room.
 func TestCopyThatOutlastsTheLogsFetchesOnlyNewFiles(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startSlow(t, 0)

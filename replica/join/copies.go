@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/varve-db/varve/internal/quicksum"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -33,30 +34,26 @@ type copyRequest struct {
 	Cluster string `json:"cluster"`
 	// Held are the files that the other side has.
 	Held []listedFile `json:"held,omitempty"`
-	// Verifies is always set. Without it, releases up to 0.8.0 verify the copy for the other side.
-	Verifies bool `json:"verifies,omitempty"`
 	// Damaged says that it takes a damaged store, because no member has a whole one.
 	Damaged bool `json:"damaged,omitempty"`
-	// Shortens says that it understands shortenedFile. Older versions do not.
+	// Shortens and Quick are for a source of release 0.9.0. Without them it sends whole logs, and sums of SHA-256.
 	Shortens bool `json:"shortens,omitempty"`
-	// Quick says that it understands quick sums. Older versions do not.
-	Quick bool `json:"quick,omitempty"`
+	Quick    bool `json:"quick,omitempty"`
 }
 
 // listedFile is a file of a store.
 type listedFile struct {
-	Path   string `json:"path"` // with slashes, from the store's folder
-	Size   int64  `json:"size"`
-	SHA256 string `json:"sha256,omitempty"` // hexadecimal
-	Quick  string `json:"xxh128,omitempty"` // in place of SHA256
-	// Origin names a table at its source, which knows it again without reading it. Older versions give none.
+	Path string `json:"path"` // with slashes, from the store's folder
+	Size int64  `json:"size"`
+	Sum  string `json:"xxh128,omitempty"` // of package quicksum, in hexadecimal
+	// Origin names a table at its source, which knows it again without reading it.
 	Origin string `json:"origin,omitempty"`
 }
 
 type beginning struct {
 	Files int   `json:"files"`
 	Bytes int64 `json:"bytes"`
-	Quick bool  `json:"quick,omitempty"` // the files end with quick sums
+	Quick bool  `json:"quick,omitempty"` // always set: release 0.9.0 expects SHA-256 without it
 }
 
 type sentFile struct {
@@ -76,6 +73,7 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, errors.New("the request is for another cluster"))
 		return
 	}
+	shortens := !request.Damaged
 	parts, err := n.open()
 	if err == nil && !n.hello().Open {
 		err = errors.New("this node has no leader, or lags behind it")
@@ -103,7 +101,7 @@ func (n *Node) serveCopy(w http.ResponseWriter, r *http.Request) {
 	var sent int64
 	made := false // a damaged MANIFEST fails the checkpoint, with errors of many kinds
 	var store kv.Checkpointer = parts.Store
-	if request.Shortens && !request.Damaged {
+	if shortens {
 		store = shortLogs{parts}
 	}
 	err = n.withCheckpoint(store, func(dir string) (err error) {
@@ -133,9 +131,9 @@ func (n *Node) sendStore(ctx context.Context, w http.ResponseWriter, dir string,
 	}
 	s := &sending{
 		ctx: ctx, node: n, control: http.NewResponseController(w), out: bufio.NewWriterSize(w, chunkBytes),
-		quick: request.Quick, buffer: make([]byte, readBytes),
+		buffer: make([]byte, readBytes),
 	}
-	if err := s.line(beginning{len(files), total, s.quick}); err != nil {
+	if err := s.line(beginning{Files: len(files), Bytes: total, Quick: true}); err != nil {
 		return 0, err
 	}
 	for _, f := range files {
@@ -176,7 +174,6 @@ type sending struct {
 	node    *Node
 	control *http.ResponseController
 	out     *bufio.Writer
-	quick   bool
 	buffer  []byte
 	sent    int64
 }
@@ -216,16 +213,16 @@ func (s *sending) file(dir string, f, held listedFile) error {
 	if f.Origin != "" && held.Origin == f.Origin && held.Size == f.Size {
 		return s.line(sentFile{f.Path, f.Size, true, f.Origin})
 	}
-	if held.sum() != "" && held.Size == f.Size {
+	if held.Sum != "" && held.Size == f.Size {
 		// The reader waits meanwhile, and is to see the files before.
 		if err := s.out.Flush(); err != nil {
 			return err
 		}
-		sum, err := sumOf(s.ctx, path, newSum(held.Quick != ""))
+		sum, err := sumOf(s.ctx, path)
 		if err != nil {
 			return err
 		}
-		if sum == held.sum() {
+		if sum == held.Sum {
 			return s.line(sentFile{f.Path, f.Size, true, f.Origin})
 		}
 	}
@@ -237,7 +234,7 @@ func (s *sending) file(dir string, f, held listedFile) error {
 		return err
 	}
 	defer in.Close()
-	sum := newSum(s.quick)
+	sum := quicksum.New()
 	n, err := io.CopyBuffer(io.MultiWriter(s, sum), io.LimitReader(in, f.Size), s.buffer)
 	if err != nil {
 		return err

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/wire"
 	"github.com/varve-db/varve/internal/platform"
+	"github.com/varve-db/varve/internal/quicksum"
 )
 
 // readmitAfter is how long an admission serves: the log is kept from then on, but not for ever.
@@ -217,8 +217,7 @@ func (c *copying) held(ctx context.Context, folders ...string) (map[string]heldF
 					c.node.progressed(Progress{Waiting: "the checksums of its old store, whose files it may use again"})
 				}
 				f = heldFile{listedFile: listedFile{Path: name, Size: info.Size()}, Changed: info.ModTime().UnixNano()}
-				// Sources of all versions can compare a SHA-256.
-				if f.SHA256, err = sumOf(ctx, place, sha256.New()); err != nil {
+				if f.Sum, err = sumOf(ctx, place); err != nil {
 					return err
 				}
 			}
@@ -244,7 +243,6 @@ type receiving struct {
 	fits    func(bytes int64) error
 	stored  func(heldFile) error
 
-	quick                 bool
 	buffer                []byte
 	done, total, received int64
 }
@@ -261,7 +259,6 @@ func (r *receiving) run() error {
 		return err
 	}
 	r.total = b.Bytes
-	r.quick = b.Quick
 	r.buffer = make([]byte, chunkBytes)
 	r.advance(0, r.total)
 	wanted := map[string]bool{ledgerFile: true}
@@ -320,7 +317,7 @@ func (r *receiving) file(f sentFile) error {
 	if err != nil {
 		return err
 	}
-	sum := newSum(r.quick)
+	sum := quicksum.New()
 	err = r.content(out, sum, f.Size)
 	if err == nil {
 		err = out.Sync()
@@ -328,12 +325,7 @@ func (r *receiving) file(f sentFile) error {
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
-	listed := listedFile{Path: f.Path, Size: f.Size, Origin: f.Origin}
-	if text := fmt.Sprintf("%x", sum.Sum(nil)); r.quick {
-		listed.Quick = text
-	} else {
-		listed.SHA256 = text
-	}
+	listed := listedFile{Path: f.Path, Size: f.Size, Origin: f.Origin, Sum: fmt.Sprintf("%x", sum.Sum(nil))}
 	return r.stored(heldFile{listedFile: listed})
 }
 

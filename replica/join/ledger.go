@@ -34,7 +34,7 @@ type heldFile struct {
 }
 
 func (f heldFile) unchanged(info fs.FileInfo) bool {
-	return f.sum() != "" && f.Size == info.Size() && f.Changed == info.ModTime().UnixNano()
+	return f.Sum != "" && f.Size == info.Size() && f.Changed == info.ModTime().UnixNano()
 }
 
 func readLedger(folder string) (l ledger) {

@@ -53,9 +53,6 @@ type hello struct {
 	Removed bool `json:"removed,omitempty"`
 	// Data says that it has a store that belongs to no cluster.
 	Data bool `json:"data,omitempty"`
-
-	// Older versions lack the fields below.
-
 	// Damage says why its store should not be copied.
 	Damage string `json:"damage,omitempty"`
 	// Objection says why the member that asks must not give up its vote now.

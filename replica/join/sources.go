@@ -72,7 +72,7 @@ func (c *copying) copyWhole(ctx context.Context, cluster string, members []answe
 		if m.hello.Name != c.ledger.Source && c.waitsForSource() {
 			return "", cmp.Or(failed, fmt.Errorf("%s has sent a part of it, and is not ready now", c.ledger.Source))
 		}
-		err := c.copy(ctx, m, copyRequest{Cluster: cluster, Verifies: true, Shortens: true})
+		err := c.copy(ctx, m, copyRequest{Cluster: cluster, Shortens: true})
 		if err == nil {
 			err = c.verify(ctx, cluster, m)
 		}
@@ -196,7 +196,7 @@ func (c *copying) hopeless(answers []answer) bool {
 func (c *copying) lastResort(ctx context.Context, cluster string, members []answer) error {
 	n := c.node
 	from := members[n.o.Random()%uint64(len(members))] // if it does not open, another one may
-	if err := c.copy(ctx, from, copyRequest{Cluster: cluster, Verifies: true, Damaged: true}); err != nil {
+	if err := c.copy(ctx, from, copyRequest{Cluster: cluster, Damaged: true}); err != nil {
 		return err
 	}
 	n.o.Log.Error("no member has a whole store, so this node accepts a damaged one", "from", from.hello.Name)

@@ -3,9 +3,7 @@ package join
 import (
 	"bufio"
 	"bytes"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
 	"net/http/httptest"
 	"os"
@@ -58,41 +56,36 @@ func receiveStream(t *testing.T, stream []byte) (stored []listedFile, err error)
 	return stored, err
 }
 
-func TestOlderCopierGetsSHA256(t *testing.T) {
-	want := fmt.Sprintf("{\"files\":1,\"bytes\":4}\n{\"path\":\"file\",\"size\":4}\ntext%s", sha256.Sum256([]byte("text")))
-	if got := streamOf(t, "text", copyRequest{}); string(got) != want {
-		t.Errorf("got %q, want %q", got, want)
+func TestACopyAnnouncesItsQuickSums(t *testing.T) {
+	if got := streamOf(t, "text", copyRequest{}); !bytes.HasPrefix(got, []byte(`{"files":1,"bytes":4,"quick":true}`)) {
+		t.Errorf("got %q", got)
 	}
 }
 
-func TestEachKindOfSumShowsDamage(t *testing.T) {
-	for _, quick := range []bool{false, true} {
-		stream := streamOf(t, fileText, copyRequest{Quick: quick})
-		for _, at := range []int{100, len(fileText), len(stream) - 1} {
-			if _, err := receiveStream(t, stream[:at]); !errors.Is(err, io.ErrUnexpectedEOF) {
-				t.Errorf("quick %t, cut at %d: %v", quick, at, err)
-			}
-			flipped := bytes.Clone(stream)
-			flipped[at] ^= 1
-			if stored, err := receiveStream(t, flipped); !errors.Is(err, wire.ErrCorrupt) || len(stored) > 0 {
-				t.Errorf("quick %t, flip at %d: stored %v, %v", quick, at, stored, err)
-			}
+func TestTheSumShowsDamage(t *testing.T) {
+	stream := streamOf(t, fileText, copyRequest{})
+	for _, at := range []int{100, len(fileText), len(stream) - 1} {
+		if _, err := receiveStream(t, stream[:at]); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("cut at %d: %v", at, err)
+		}
+		flipped := bytes.Clone(stream)
+		flipped[at] ^= 1
+		if stored, err := receiveStream(t, flipped); !errors.Is(err, wire.ErrCorrupt) || len(stored) > 0 {
+			t.Errorf("flip at %d: stored %v, %v", at, stored, err)
 		}
 	}
 }
 
-func TestEachKindOfSumTellsAHeldFile(t *testing.T) {
-	for _, quick := range []bool{false, true} {
-		held, err := receiveStream(t, streamOf(t, fileText, copyRequest{Quick: quick}))
-		if err != nil || (held[0].SHA256 == "") != quick {
-			t.Fatalf("quick %t: stored %v, %v", quick, held, err)
-		}
-		again := copyRequest{Quick: true, Held: held}
-		if len(streamOf(t, fileText, again)) > len(fileText) {
-			t.Errorf("quick %t: a held file is sent again", quick)
-		}
-		if len(streamOf(t, "X"+fileText[1:], again)) < len(fileText) {
-			t.Errorf("quick %t: a changed file is not sent", quick)
-		}
+func TestTheSumTellsAHeldFile(t *testing.T) {
+	held, err := receiveStream(t, streamOf(t, fileText, copyRequest{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	again := copyRequest{Held: held}
+	if len(streamOf(t, fileText, again)) > len(fileText) {
+		t.Error("a held file is sent again")
+	}
+	if len(streamOf(t, "X"+fileText[1:], again)) < len(fileText) {
+		t.Error("a changed file is not sent")
 	}
 }

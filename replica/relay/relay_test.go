@@ -246,8 +246,8 @@ func TestResponsesKeepEventsAndTrailersAndShowACut(t *testing.T) {
 func TestOnlyAWholeAnswerReplacesThatOfADamagedNode(t *testing.T) {
 	for replicas, want := range []string{"own", "own", "own", "query"} {
 		r := newRig(t, func(ctx *fasthttp.RequestCtx, try int64) {
-			refusingOnce(headerDamaged)(ctx, try)
-			if try == 2 {
+			echo(ctx)
+			if try <= 2 {
 				ctx.SetStatusCode(http.StatusServiceUnavailable)
 			}
 		})

@@ -11,9 +11,6 @@ import (
 	"github.com/varve-db/varve/cluster/placement"
 )
 
-// headerDamaged is how a replica of an earlier release says that its answer lacks data.
-const headerDamaged = "X-Varve-Damaged"
-
 // leaderOf targets the leader of another shard's keys. Nothing is sent twice.
 func (r *Relay) leaderOf(shard placement.Number) target {
 	g := r.o.Leaders.Of(shard)
@@ -80,9 +77,7 @@ func (q *Request) AtReplica(addresses []string) error {
 	for _, address := range addresses {
 		nodes = append(nodes, node{via: r.once, address: address})
 	}
-	whole := func(got *http.Response) bool {
-		return got.StatusCode < http.StatusInternalServerError && got.Header.Get(headerDamaged) == ""
-	}
+	whole := func(got *http.Response) bool { return got.StatusCode < http.StatusInternalServerError }
 	return q.stream(func(life context.Context, send sender) (*http.Response, error) {
 		got, err := r.firstOf(q.Own(), nodes, whole)(life, send)
 		if err != nil {

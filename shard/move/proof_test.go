@@ -25,7 +25,6 @@ func TestADayBehindTheHorizonCountsAsNothing(t *testing.T) {
 	}
 }
 
-// This keeps the day also where the holder or the job is of an older release, and compares no counts.
 func TestOnlyAnEmptyStageIsTakenBehindTheHorizon(t *testing.T) {
 	holder, owner := newReplica(t, 1), newReplica(t, 2)
 	must(t, owner.db.DropBefore(t.Context(), testDay+dayLength))
@@ -67,11 +66,10 @@ func TestACopySucceedsOnlyIfAllCountsAgree(t *testing.T) {
 	const all = `{"samples":7,"exemplars":2,"windows":3}`
 	for name, c := range map[string]struct{ holder, a, b, want string }{
 		"equal counts":             {all, all, all, ""},
-		"an older member":          {all, "", all, ""},
-		"an older holder":          {"", all, all, ""},
+		"an empty reply":           {all, "", all, "decode"},
 		"a day that both dropped":  {"absent", "{}", "{}", ""},
 		"a member with nothing":    {all, all, "{}", "sent 7 samples, 2 exemplars and 3 windows, but a node of shard 2 has 0 samples"},
-		"beside an older member":   {all, "", "{}", `shard 1 keeps the day from 2026-01-01T00:00:00Z of tenant "red"`},
+		"a day that stays":         {all, all, "{}", `shard 1 keeps the day from 2026-01-01T00:00:00Z of tenant "red"`},
 		"a member without windows": {all, `{"samples":7,"exemplars":2}`, all, "and 0 windows"},
 		"a reply that is no count": {all, all, "7", "decode"},
 	} {

@@ -145,20 +145,13 @@ func (r remote) Copy(ctx context.Context, m *placement.Map, u Unit) error {
 	}, u.From, u.To)
 }
 
-// prove returns nil if each member of the owner has replied with the holder's count. A node of an older
-// release replies with nothing, and is believed.
+// prove returns nil if each member of the owner has replied with the holder's count.
 func prove(u Unit, sent []byte, adopted []call.Raw) error {
-	if len(sent) == 0 {
-		return nil
-	}
 	want, err := call.JSON[tsdb.Tally](sent, nil)
 	if err != nil {
 		return fmt.Errorf("decode the count of shard %d: %w", u.From, err)
 	}
 	for _, reply := range adopted {
-		if len(reply) == 0 {
-			continue
-		}
 		got, err := call.JSON[tsdb.Tally](reply, nil)
 		if err != nil {
 			return fmt.Errorf("decode a count of shard %d: %w", u.To, err)

@@ -11,7 +11,7 @@ import (
 	"github.com/varve-db/varve/tsdb"
 )
 
-// The methods. An older release replies to methodSend and methodSettle with nothing, and this one with a tsdb.Tally.
+// The methods. The replies to methodSend and methodSettle are a tsdb.Tally.
 var (
 	// A holder's replica tells its newest time, its partitions, and whether it has erased all.
 	methodNewest = call.JSONMethod[struct{}, int64]{Name: "move.newest", Versioned: true}

@@ -38,7 +38,7 @@ var (
 	methodPoliciesChange = call.JSONMethod[call.None, call.None]{Name: "policies-changed", At: call.KeysLeader}
 	// methodWant replies with the map. It may take the name of a keyspace that was deleted.
 	methodWant  = call.JSONMethod[call.Raw, call.Raw]{Name: "want-keyspaces", At: call.Leader}
-	methodClear = call.JSONMethod[keyspacePart, cleared]{Name: "clear-keyspace", At: call.KeysLeader}
+	methodClear = call.JSONMethod[keyspacePart, struct{}]{Name: "clear-keyspace", At: call.KeysLeader}
 )
 
 const (
@@ -111,11 +111,6 @@ type keyspacePart struct {
 	Slots placement.Set `json:"slots"`
 	// Return is set by a store that returns. The call then has any name, and no slots.
 	Return *returnStep `json:"return,omitempty"`
-}
-
-// cleared is the reply to methodClear.
-type cleared struct {
-	Repeated bool `json:"repeated,omitempty"` // Releases up to 0.8.0 log an error without it.
 }
 
 // Serve lets other nodes call this one.
@@ -411,13 +406,13 @@ func (p *Placer) Clear(ctx context.Context, space record.Keyspace) error {
 	return nil
 }
 
-func (s *Shard) serveClear(ctx context.Context, asked keyspacePart) (cleared, error) {
+func (s *Shard) serveClear(ctx context.Context, asked keyspacePart) (struct{}, error) {
 	if asked.Return != nil {
-		return cleared{Repeated: true}, s.serveReturn(ctx, asked.Return)
+		return struct{}{}, s.serveReturn(ctx, asked.Return)
 	}
 	err := s.stores.Records.Clear(ctx, record.NewKeyspace([]byte(asked.Name)), &asked.Slots)
 	if errors.Is(err, unit.ErrElsewhere) || errors.Is(err, unit.ErrFrozen) && !errors.Is(err, unit.ErrQuarantined) {
-		return cleared{}, errKeysMoved
+		return struct{}{}, errKeysMoved
 	}
-	return cleared{}, err
+	return struct{}{}, err
 }

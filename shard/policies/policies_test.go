@@ -120,11 +120,11 @@ func TestALateListReplacesNoNewerPolicy(t *testing.T) {
 
 func TestADeletionFollowsKeysThatMove(t *testing.T) {
 	withShards(t, func(t *testing.T, first, second node) {
-		methodClear.Serve(first.Server, func(context.Context, keyspacePart) (cleared, error) { return cleared{}, errKeysMoved })
+		methodClear.Serve(first.Server, func(context.Context, keyspacePart) (struct{}, error) { return struct{}{}, errKeysMoved })
 		asked := make(chan keyspacePart, 1)
-		methodClear.Serve(second.Server, func(_ context.Context, part keyspacePart) (cleared, error) {
+		methodClear.Serve(second.Server, func(_ context.Context, part keyspacePart) (struct{}, error) {
 			asked <- part
-			return cleared{}, nil
+			return struct{}{}, nil
 		})
 		if err := first.own.Clear(t.Context(), carts); err == nil || !strings.Contains(err.Error(), "not deleted whole: shard 1") {
 			t.Errorf("without a newer map: %v", err)

@@ -160,13 +160,6 @@ func (p *Planner) Fingerprints() map[uint64]*Scan {
 		}
 	}
 	p.eachScan(visit)
-	p.eachScan(func(s *Scan) { // the tokens of older nodes have all scans of a union forward
-		if s.Backward {
-			forward := *s
-			forward.Backward, forward.Ordered = false, false
-			visit(&forward)
-		}
-	})
 	visit(p.CollectionScan(false, "").Scans[0])
 	return found
 }
