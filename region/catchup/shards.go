@@ -28,18 +28,17 @@ type Question struct {
 
 // The questions. The last four go to the first shard.
 const (
-	opMark    = "mark"    // the mark of Peer, which Mark replaces if it is set
-	opWritten = "written" // the spans that Tenants have written since After
-	opStored  = "stored"  // one span of each of Tenants: all from before the queue for Peer, or from before After
-	// opRequeue puts back what Deletions spare in the queue for Peer. Deletions tell it from opMark.
-	opRequeue  = opMark
+	opMark     = "mark"     // the mark of Peer, which Mark replaces if it is set
+	opWritten  = "written"  // the spans that Tenants have written since After
+	opStored   = "stored"   // one span of each of Tenants: all from before the queue for Peer, or from before After
+	opRequeue  = "requeue"  // puts back what Deletions spare in the queue for Peer
 	opRecorded = "recorded" // the metrics that the rules of Tenants record
 	opDrained  = "drained"  // whether the queue for Peer has sent all that one tenant has logged from After to Until
 	opFlush    = "flush"    // delivers the queue for Peer
 	opAwait    = "await"    // the wait or the doubts of Waiter
 	opRuns     = "runs"     // adds Schedules to the pedigree of one tenant
 	opDigest   = "digest"   // Service.Digest of Peer and each of Tenants
-	opGaps     = "gaps"     // with a tenant, the wait of AwaitCopies
+	opGaps     = "gaps"     // the wait of AwaitCopies for one tenant
 )
 
 // Reply is the reply to a Question.
@@ -58,37 +57,35 @@ type Reply struct {
 
 // Answer answers a question. This node has to lead its shard.
 func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
-	if q.Waiter != nil {
-		return s.answerWaiter(ctx, q.Waiter)
+	if q.Op == opMark && len(q.Deletions) > 0 { // Release 0.9.0 asks for a requeue so.
+		q.Op = opRequeue
 	}
-	if q.Op == opDigest || q.Op == opGaps || q.Op == opRuns {
+	if err := q.check(); err != nil {
+		return r, err
+	}
+	switch q.Op {
+	case opAwait:
+		return s.answerWaiter(ctx, q.Waiter)
+	case opRuns, opDigest, opGaps:
 		t, err := s.leading(ctx)
 		if err != nil {
 			return r, err
 		}
-		if q.Op == opGaps && len(q.Tenants) == 1 {
-			return r, t.awaitAppends(ctx, q.Tenants[0])
-		}
-		if q.Op == opDigest {
-			if err := t.precedeSamples(ctx, q.Peer, q.Tenants); err != nil {
-				return r, err
-			}
-		}
-		return t.answer(q)
+		return t.answerAsFirst(ctx, q)
 	}
 	if err := s.o.Group.Barrier(ctx); err != nil {
 		return r, err
 	}
-	switch {
-	case len(q.Deletions) > 0 && len(q.Tenants) == 1:
+	switch q.Op {
+	case opRequeue:
 		return s.requeue(ctx, q)
-	case q.Op == opMark:
+	case opMark:
 		return s.answerMark(q)
-	case q.Op == opDrained && len(q.Tenants) == 1:
+	case opDrained:
 		return s.answerDrained(ctx, q)
-	case q.Op == opFlush:
+	case opFlush:
 		return s.answerFlush(ctx, q.Peer, false)
-	case q.Op == opStored:
+	case opStored:
 		return s.answerStored(ctx, q)
 	}
 	for _, tenant := range q.Tenants {
@@ -99,12 +96,35 @@ func (s *Service) Answer(ctx context.Context, q Question) (r Reply, err error) {
 	return r, nil
 }
 
-func (t *term) answer(q Question) (r Reply, err error) {
-	if q.Op == opGaps {
-		return r, nil
+// check refuses a question that lacks the fields which its answer relies on.
+func (q *Question) check() error {
+	switch q.Op {
+	case opRequeue, opDrained, opRuns, opGaps:
+		if len(q.Tenants) != 1 {
+			return fmt.Errorf("the question %q names %d tenants, and needs one", q.Op, len(q.Tenants))
+		}
+	case opAwait:
+		if q.Waiter == nil {
+			return fmt.Errorf("the question %q names no waiter", q.Op)
+		}
 	}
-	if q.Op == opRuns && len(q.Tenants) == 1 {
+	return nil
+}
+
+// answerAsFirst answers the questions that need the state of the first shard's leader.
+func (t *term) answerAsFirst(ctx context.Context, q Question) (r Reply, err error) {
+	switch q.Op {
+	case opGaps:
+		return r, t.awaitAppends(ctx, q.Tenants[0])
+	case opRuns:
 		return r, t.learn(q.Tenants[0], running(q.Schedules, t.o.Now().UnixMilli())...)
+	}
+	return t.answerDigest(ctx, q)
+}
+
+func (t *term) answerDigest(ctx context.Context, q Question) (r Reply, err error) {
+	if err := t.precedeSamples(ctx, q.Peer, q.Tenants); err != nil {
+		return r, err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
