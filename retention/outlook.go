@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Outlook says what BytesMax is going to drop, before a step has looked.
+// Outlook predicts which partitions the next step of the retention job will drop to keep Policy.BytesMax.
+// An import asks for it, so that it need not wait for that step.
 type Outlook struct {
 	// DueBefore is the millisecond before which compacted data does not fit, or math.MinInt64.
 	DueBefore int64
