@@ -175,9 +175,13 @@ func TestIngestEndsInTime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report, err := Ingest(t.Context(), sources, IngestOptions{URL: url, Protocol: RemoteWrite1, Duration: 50 * time.Millisecond})
-	if err != nil || report.Samples == 0 {
-		t.Errorf("%+v, %v", report, err)
+	// The sources never end. A slow machine may send nothing within a short time.
+	for sent, length := false, 50*time.Millisecond; !sent; length *= 2 {
+		report, err := Ingest(t.Context(), sources, IngestOptions{URL: url, Protocol: RemoteWrite1, Duration: length})
+		if err != nil || length > time.Minute {
+			t.Fatalf("%+v, %v", report, err)
+		}
+		sent = report.Samples > 0
 	}
 	ctx, stop := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer stop()

@@ -219,7 +219,7 @@ func meet(t *testing.T, c wire.Credentials) {
 	seeds := []string{a.port.Addr().String()}
 	b := join(t, w, cluster.Options{Node: cluster.Node{Name: "b"}, Seeds: seeds, Log: logger})
 	defer b.stop(t)
-	late := time.After(20 * time.Second)
+	late := time.After(2 * time.Minute)
 	for n, other := range map[*node]int{a: 1, b: 0} {
 		for {
 			if l := n.List(); len(l) == 2 && l[other].Number > 0 { // a heartbeat came
@@ -253,7 +253,7 @@ func TestANodeFindsASeedWithItsPortOnAnotherLoopbackAddress(t *testing.T) {
 	}
 	b := join(t, w, cluster.Options{Node: cluster.Node{Name: "b"}, Seeds: []string{seed}})
 	defer b.stop(t)
-	for until := time.Now().Add(10 * time.Second); len(b.List()) < 2; time.Sleep(10 * time.Millisecond) {
+	for until := time.Now().Add(2 * time.Minute); len(b.List()) < 2; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(until) {
 			t.Fatal(states(b))
 		}

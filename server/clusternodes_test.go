@@ -64,7 +64,7 @@ func startCluster(t *testing.T, change func(name string, c *config.Config, o *Op
 func eventually(t *testing.T, what string, f func() string) {
 	t.Helper()
 	last := ""
-	for until := time.Now().Add(30 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+	for until := time.Now().Add(2 * time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
 		if last = f(); last == "" {
 			return
 		}

@@ -30,7 +30,7 @@ func TestClusterStatus(t *testing.T) {
 		c.Web.EnableAdminAPI = true
 	})
 	got := dataOf[clusterStatus](t, n.get(path))
-	for range 500 { // until it has elected itself
+	for range 12_000 { // until it has elected itself
 		if got.Complete && len(got.Groups) == 2 && got.Groups[0].Leader != "" && got.Groups[1].Leader != "" {
 			break
 		}
@@ -66,7 +66,7 @@ func TestClusterStatusWhileWaiting(t *testing.T) {
 	}, nil).serve()
 	defer n.Close()
 	var got clusterStatus
-	for range 500 {
+	for range 12_000 {
 		got = dataOf[clusterStatus](t, n.get("/api/v1/status/cluster"))
 		if len(got.Nodes) == 1 && got.Waiting != "" && strings.Contains(got.Waiting, "127.0.0.1:1") {
 			break

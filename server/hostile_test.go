@@ -98,7 +98,7 @@ func pemOf(kind string, raw []byte) string {
 // getTLS asks for a path and tells by which certificate the server answered.
 func (n *testNode) getTLS(path string, c *tls.Config) (answer, string, error) {
 	transport := &http.Transport{TLSClientConfig: c, DisableKeepAlives: true}
-	client := http.Client{Transport: transport, Timeout: 10 * time.Second}
+	client := http.Client{Transport: transport, Timeout: 2 * time.Minute}
 	response, err := client.Get("https://" + n.Address() + path)
 	if err != nil {
 		return answer{}, "", err
@@ -178,9 +178,9 @@ func TestTLS(t *testing.T) {
 }
 
 // hostileNode serves with bounds that a test reaches quickly.
-func hostileNode(t *testing.T) *testNode {
+func hostileNode(t *testing.T, timeout time.Duration) *testNode {
 	return startFull(t, t.TempDir(), func(c *config.Config, _ *Options) {
-		c.HTTP.ReadHeaderTimeout, c.HTTP.ReadTimeout = 300*time.Millisecond, 500*time.Millisecond
+		c.HTTP.ReadHeaderTimeout, c.HTTP.ReadTimeout = timeout, timeout
 		c.HTTP.ConnectionsMax, c.HTTP.AddressConnectionsMax = 64, 16
 		c.Ingest.BodyBytesMax, c.Ingest.DecodedBytesMax = 1<<20, 4<<20
 	})
@@ -198,55 +198,41 @@ func (n *testNode) dial(from string) net.Conn {
 	return conn
 }
 
-func TestHostileClients(t *testing.T) {
-	n := hostileNode(t)
-	// One address takes all the connections that it can get, and sends its
-	// requests byte by byte.
-	ended := make(chan struct{}, 64)
-	refused := 0
+func TestOneAddressCannotTakeAllConnections(t *testing.T) {
+	n := hostileNode(t, time.Hour)
 	for range 40 {
-		conn := n.dial("127.0.0.2")
-		go func() {
-			defer func() { ended <- struct{}{} }()
-			for _, c := range []byte("POST /api/v1/write HTTP/1.1\r\nHost: x\r\nX-Slow: " + strings.Repeat("y", 500)) {
-				if _, err := conn.Write([]byte{c}); err != nil {
-					return
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
-		}()
+		fmt.Fprint(n.dial("127.0.0.2"), "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nX-Slow: ")
 	}
 	one := n.dial("127.0.0.2")
-	if reply, _ := io.ReadAll(io.LimitReader(one, 400)); strings.Contains(string(reply), "503 Service Unavailable") {
-		refused++
+	if err := one.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
+		t.Fatal(err)
 	}
-	if refused == 0 {
-		t.Error("an address gets more connections than it may")
+	if reply, _ := io.ReadAll(io.LimitReader(one, 400)); !strings.Contains(string(reply), "503 Service Unavailable") {
+		t.Errorf("an address gets more connections than it may: %q", reply)
 	}
 	for _, path := range []string{"/-/ready", "/api/v1/query?query=1", "/api/v1/labels"} {
-		start := time.Now()
 		n.get(path).want(t, "another client meanwhile", 200, "")
-		if took := time.Since(start); took > 30*time.Second {
-			t.Errorf("%s took %s", path, took)
-		}
 	}
 	n.get("/metrics").want(t, "metrics", 200, "varve_server_refused_connections_total")
-	for range 40 {
-		select {
-		case <-ended:
-		case <-time.After(20 * time.Second):
-			t.Fatal("slow senders are served for ever")
+}
+
+func TestSlowHeadersAreCutOff(t *testing.T) {
+	conn := hostileNode(t, 300*time.Millisecond).dial("127.0.0.2")
+	// Each byte comes in time, but the headers would take over a minute.
+	for _, c := range []byte("POST /api/v1/write HTTP/1.1\r\nHost: x\r\nX-Slow: " + strings.Repeat("y", 3000)) {
+		if _, err := conn.Write([]byte{c}); err != nil {
+			return
 		}
+		time.Sleep(20 * time.Millisecond)
 	}
-	n.dial("127.0.0.2") // its places are free again
-	fmt.Fprintf(one, "x")
+	t.Error("a slow sender is served for ever")
 }
 
 func TestSlowBodyIsCutOff(t *testing.T) {
-	n := hostileNode(t)
+	n := hostileNode(t, 500*time.Millisecond)
 	conn := n.dial("127.0.0.2")
 	fmt.Fprintf(conn, "POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\nabc")
-	if err := conn.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := conn.SetReadDeadline(time.Now().Add(2 * time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.ReadAll(conn); err != nil {
@@ -255,7 +241,7 @@ func TestSlowBodyIsCutOff(t *testing.T) {
 }
 
 func TestHostileBodies(t *testing.T) {
-	n := hostileNode(t)
+	n := hostileNode(t, time.Hour)
 	write := func(body []byte) answer {
 		return n.do("POST", "/api/v1/write", string(body), "Content-Type", "application/x-protobuf", "Content-Encoding", "snappy")
 	}

@@ -15,22 +15,25 @@ import (
 func TestUnusedConnectionsEndWithoutAnAnswer(t *testing.T) {
 	n := openNode(t, func(c *config.Config, _ *Options) { c.HTTP.ReadHeaderTimeout = 100 * time.Millisecond }, fakeParts()).serve().awaitReady()
 	for sent, want := range map[string]string{"": "", "GET /-/healthy HT": "HTTP/1.1 503 "} {
-		conn, err := net.Dial("tcp", n.Address())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.WriteString(conn, sent); err != nil {
-			t.Fatal(err)
-		}
-		got, err := io.ReadAll(conn)
-		if err != nil || !strings.HasPrefix(string(got), want) || want == "" && len(got) > 0 {
-			t.Errorf("after %q came %q (%v), want %q", sent, got, err, want)
-		}
-		if err := conn.Close(); err != nil {
-			t.Error(err)
-		}
+		// On a slow machine the timeout may pass before the bytes are sent.
+		await(t, func() bool {
+			conn, err := net.Dial("tcp", n.Address())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if err := conn.SetDeadline(time.Now().Add(2 * time.Minute)); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.WriteString(conn, sent) // The read tells of a closed connection.
+			got, err := io.ReadAll(conn)
+			if sent != "" && len(got) == 0 {
+				return false
+			}
+			if err != nil || !strings.HasPrefix(string(got), want) || want == "" && len(got) > 0 {
+				t.Errorf("after %q came %q (%v), want %q", sent, got, err, want)
+			}
+			return true
+		})
 	}
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/varve-db/varve/internal/bubble"
 )
 
-func TestYield(t *testing.T) {
+func TestYield(t *testing.T) { bubble.Test(t, testYield) }
+
+func testYield(t *testing.T) {
 	c := &courtesy{}
 	yield := func(ctx context.Context) (time.Duration, error) {
 		began := time.Now()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv/memkv"
 	"github.com/varve-db/varve/series"
 )
@@ -27,7 +28,7 @@ import (
 func TestReadersSeeAllThatIsAcknowledged(t *testing.T) {
 	seed := seeds.Of(t)
 	db := openDB(t, memkv.New(memkv.Options{}), testOptions())
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	const writers = 3
 	var acknowledged [writers]atomic.Int64
@@ -57,20 +58,32 @@ func TestReadersSeeAllThatIsAcknowledged(t *testing.T) {
 			if err == nil && r.IntN(6) == 0 {
 				_, err = db.Seal(ctx)
 			}
-			if !errors.Is(err, context.DeadlineExceeded) {
-				fail(err)
-			}
+			fail(err)
 			time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
 		}
 	})
+	runUntil(ctx, 2*time.Second, func() bool {
+		for w := range writers {
+			if acknowledged[w].Load() < 5 {
+				return false
+			}
+		}
+		return true
+	})
+	cancel()
 	all.Wait()
 	for w := range writers {
-		if n := acknowledged[w].Load(); n < 5 {
-			t.Errorf("writer %d had only %d batches acknowledged", w, n)
-		}
 		if err := readNumbers(db, rand.New(rand.NewPCG(seed, 300)), w, &acknowledged[w]); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// runUntil lets other goroutines work for a while, and on a slow machine until they have done enough.
+func runUntil(ctx context.Context, least time.Duration, enough func() bool) {
+	sleep.For(ctx, least)
+	for !enough() && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 
@@ -224,7 +237,7 @@ func TestConcurrentDrop(t *testing.T) {
 	all.Go(func() {
 		for ctx.Err() == nil {
 			at := (nowMillis.Load() - 5*60_000) / 60_000 * 60_000
-			if err := db.DropBefore(ctx, at); err != nil {
+			if err := db.DropBefore(context.Background(), at); err != nil {
 				t.Error(err)
 			}
 			horizon.Store(at)

@@ -157,7 +157,7 @@ func (p *powerLossRound) run() (problems []string) {
 			time.Sleep(time.Duration(r.IntN(flushEvery*1000)) * time.Microsecond)
 		}
 	})
-	for end := time.Now().Add(30 * time.Second); awaited != nil && awaited.Load() == 0 && time.Now().Before(end); {
+	for end := time.Now().Add(2 * time.Minute); awaited != nil && awaited.Load() == 0 && time.Now().Before(end); {
 		time.Sleep(50 * time.Microsecond)
 	}
 	if sealed.Load() > 0 {

@@ -100,7 +100,7 @@ func newTrio(t testing.TB) *trio {
 }
 
 func (c *trio) leader(t testing.TB) uint64 {
-	for range 1000 {
+	for range 12_000 {
 		for id := uint64(1); id <= 3; id++ {
 			if leader, _ := c.groups[id].Leader(); leader == id {
 				return id

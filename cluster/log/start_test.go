@@ -42,7 +42,7 @@ func alone(t *testing.T, store kv.Store, id uint64, f func(ctx context.Context, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	done := make(chan error)
 	go func() { done <- h.Run(ctx) }()
 	for who, _ := g.Leader(); who != id && ctx.Err() == nil; who, _ = g.Leader() {

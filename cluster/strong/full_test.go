@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/kv/memkv"
 )
@@ -33,7 +34,9 @@ func (s *filling) Apply(b *kv.Batch, d kv.Durability) error {
 }
 
 // TestFullDisk takes deletions, and refuses what takes space, while the disk is full.
-func TestFullDisk(t *testing.T) {
+func TestFullDisk(t *testing.T) { bubble.Test(t, testFullDisk) }
+
+func testFullDisk(t *testing.T) {
 	base := &filling{Store: memkv.New(memkv.Options{})}
 	found(t, base)
 	s := open(t, base, base)

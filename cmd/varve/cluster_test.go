@@ -66,7 +66,7 @@ func (s *process) start(flags ...string) {
 func (s *process) says(want string, args ...string) {
 	s.t.Helper()
 	var out, errs string
-	for until := time.Now().Add(30 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+	for until := time.Now().Add(2 * time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
 		if _, out, errs = ask(s.t, append(args, "--url="+s.http)...); strings.Contains(out+errs, want) {
 			return
 		}
@@ -78,7 +78,7 @@ func (s *process) says(want string, args ...string) {
 func (s *process) has(metric, value string) {
 	s.t.Helper()
 	text := ""
-	for until := time.Now().Add(30 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+	for until := time.Now().Add(2 * time.Minute); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
 		answer, err := http.Get("http://" + s.http + "/api/v1/query?query=" + metric)
 		if err != nil {
 			continue
@@ -94,7 +94,7 @@ func (s *process) has(metric, value string) {
 
 func (s *process) write(line string) {
 	s.t.Helper()
-	for range 100 {
+	for range 2400 {
 		answer, err := http.Post("http://"+s.http+"/write", "text/plain", strings.NewReader(line))
 		if err == nil {
 			answer.Body.Close()

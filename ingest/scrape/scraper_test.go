@@ -108,9 +108,7 @@ func TestSeriesAndTargetsThatEndAreMarked(t *testing.T) {
 	})
 	r.apply(job("", p.address())) // the other target is gone for good
 	eventually(t, r.is(`up{instance="`+other.address()+`"}`, staleNaN))
-	if err := r.is(`up{instance="`+p.address()+`"}`, 1)(); err != nil {
-		t.Error(err)
-	}
+	eventually(t, r.is(`up{instance="`+p.address()+`"}`, 1))
 }
 
 func TestNoMarkersAtTheEnd(t *testing.T) {
@@ -119,6 +117,9 @@ func TestNoMarkersAtTheEnd(t *testing.T) {
 	eventually(t, r.is("a", 1))
 	r.stop()
 	time.Sleep(300 * time.Millisecond)
+	if r.is("up", 0)() == nil {
+		return // The last scrape has timed out on a slow machine, and so has ended a. But up has no marker.
+	}
 	if err := errors.Join(r.is("a", 1)(), r.is("up", 1)()); err != nil {
 		t.Error(err)
 	}

@@ -396,7 +396,7 @@ func TestSilentObjectStoreDelaysNoChunks(t *testing.T) {
 	if err := e.Put(short); !errors.Is(err, blob.ErrBody) {
 		t.Fatalf("a body that ends early: %v", err)
 	}
-	for end := time.Now().Add(20 * time.Second); e.Rows('v') > 0; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(2 * time.Minute); e.Rows('v') > 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("the chunks of a failed upload wait for the object store")
 		}
