@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 // Location says where backups are: in a folder, or at s3://bucket/path.
@@ -45,14 +47,12 @@ func (l Location) arguments() string {
 	if whole, err := filepath.Abs(text); err == nil && !strings.HasPrefix(text, bucketScheme) {
 		text = whole
 	}
-	if strings.Contains(text, " ") {
-		text = `"` + text + `"`
-	}
+	text = terminal.ShellWord(text)
 	if l.Bucket.Endpoint != "" {
-		text += " --s3.endpoint=" + l.Bucket.Endpoint
+		text += " --s3.endpoint=" + terminal.ShellWord(l.Bucket.Endpoint)
 	}
 	if l.Bucket.Region != "" {
-		text += " --s3.region=" + l.Bucket.Region
+		text += " --s3.region=" + terminal.ShellWord(l.Bucket.Region)
 	}
 	if l.Bucket.Insecure {
 		text += " --s3.insecure"

@@ -90,7 +90,7 @@ func (r Report) NextSteps(shard uint16, folder string) string {
 	}
 	if shard > 1 {
 		return fmt.Sprintf("The folder has shard %d, for export: varve serve --read-only --storage.path=%s\n"+
-			"No cluster accepts it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", shard, folder)
+			"No cluster accepts it. To bring the shard back, run varve cluster restore --shard=%[1]d.\n", shard, terminal.ShellWord(folder))
 	}
 	return fmt.Sprintf(`The folder has shard 1 of %d. Queries and writes are refused until all shards are there.
 If the other shards still run, leave them and their folders alone, and follow only step 1.

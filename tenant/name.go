@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/series"
 )
 
@@ -43,11 +44,8 @@ func allowed(c byte) bool {
 
 // Flag returns what a printed command needs to act on a tenant, with a space before it. An empty name needs nothing.
 func Flag(name string) string {
-	switch {
-	case name == "" || name == Default:
+	if name == "" || name == Default {
 		return ""
-	case strings.ContainsAny(name, "!*'()"): // A shell would interpret them.
-		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
-	return " --tenant=" + name
+	return " --tenant=" + terminal.ShellWord(name)
 }

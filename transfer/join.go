@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 
 	"github.com/varve-db/varve/ingest/influx"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/series"
 )
 
@@ -139,7 +140,7 @@ func joinOf(old, live labels.Labels, peers []labels.Labels) (j join) {
 		}
 	})
 	if len(copies) > 0 {
-		j.flags = " --relabel=<(echo " + shellQuoted("["+strings.Join(copies, ", ")+"]") + ")"
+		j.flags = " --relabel=<(echo " + terminal.ShellWord("["+strings.Join(copies, ", ")+"]") + ")"
 	}
 	j.translates = strings.Contains(metricOf(old), ".") && !strings.Contains(metricOf(live), ".")
 	j.partial = slices.ContainsFunc(peers, func(peer labels.Labels) bool {
@@ -152,7 +153,7 @@ func joinOf(old, live labels.Labels, peers []labels.Labels) (j join) {
 		if from != to {
 			j.changes++
 			if to == "" || !slices.Contains(copied, name) {
-				j.flags += " --set=" + shellQuoted(name+"="+to)
+				j.flags += " --set=" + terminal.ShellWord(name+"="+to)
 			}
 		}
 		ofSender := slices.Contains([]string{"job", "db", serviceName, "service.namespace"}, name)
@@ -171,8 +172,6 @@ func joinOf(old, live labels.Labels, peers []labels.Labels) (j join) {
 	return j
 }
 
-func shellQuoted(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
-
 // joinWarnings puts the commands with more changes first, because one with fewer may select their series too.
 func joinWarnings(joins map[join][]string, correct string) []string {
 	if len(joins) == 0 {
@@ -187,7 +186,7 @@ func joinWarnings(joins map[join][]string, correct string) []string {
 	for _, j := range order {
 		for metrics := range slices.Chunk(slices.Compact(joins[j]), metricsOfCommand) {
 			selector := "{" + anyOf(series.MetricName, metrics...).String() + j.matchers + "}"
-			lines = append(lines, correct+" --match="+shellQuoted(selector)+j.flags)
+			lines = append(lines, correct+" --match="+terminal.ShellWord(selector)+j.flags)
 		}
 	}
 	if slices.ContainsFunc(order, func(j join) bool { return j.partial }) {

@@ -46,7 +46,7 @@ type Store struct {
 
 // Advice says how to read or remove the store.
 func (s Store) Advice() string {
-	return "To read it, run varve serve --read-only --http.listen=127.0.0.1:7490 --storage.path=" + s.Path +
+	return "To read it, run varve serve --read-only --http.listen=127.0.0.1:7490 --storage.path=" + terminal.ShellWord(s.Path) +
 		". Delete the directory when you no longer need it. Unless you rename it, the node deletes it when the disk needs the space"
 }
 

@@ -301,7 +301,7 @@ func TestAnEmptyResultIsExplained(t *testing.T) {
 		t.Errorf("a script gets %q", out)
 	}
 	u, _ = scripted(t, empty, `200 {"data":{"findings":[{"text":"No.","corrections":[{"text":"Use b","query":"b"}]}]}}`)
-	u.want(exitOK, "query a --time=2020-06-15", "varve query 'b' --time=2020-06-")
+	u.want(exitOK, "query a --time=2020-06-15", "varve query b --time=2020-06-")
 	u, _ = scripted(t, empty, "404 not found")
 	u.want(exitOK, "query up", "varve query varve_build_info")
 }

@@ -109,7 +109,7 @@ func execute(ctx context.Context, root *cobra.Command, args []string, stdout io.
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(flagError)
 	columns := 0
-	if out, ok := stdout.(*os.File); ok && terminal.SizeOf(out, os.Getenv).Terminal {
+	if out, ok := terminal.Unescaped(stdout).(*os.File); ok && terminal.SizeOf(out, os.Getenv).Terminal {
 		columns = terminal.SizeOf(out, os.Getenv).Columns
 	}
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { cmd.Print(helpText(cmd, columns)) })

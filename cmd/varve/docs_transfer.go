@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -150,7 +149,7 @@ func (p *program) docsExportCommand() *cobra.Command {
 		if kind, _, _ := strings.Cut(response.Header.Get("Content-Type"), ";"); kind != "text/csv" && !strings.HasSuffix(kind, "json") {
 			return fmt.Errorf("request to %s: %w", c.Server, connect.ErrForeign)
 		}
-		if err := p.copyOut(response.Body); err != nil {
+		if _, err := io.Copy(p.stdout, response.Body); err != nil {
 			return fmt.Errorf("the export is incomplete: %w", err)
 		}
 		if omitted := response.Header.Get("Varve-Omitted"); omitted != "" {
@@ -173,21 +172,4 @@ func (p *program) docsExportCommand() *cobra.Command {
 	set.BoolVar(&exact, "exact", false, "in CSV, put no ' before text that looks like a formula")
 	q.bind(set)
 	return cmd
-}
-
-// copyOut copies a server's data to standard output, escaped if that is a terminal.
-func (p *program) copyOut(from io.Reader) error {
-	if !p.screen.Terminal {
-		_, err := io.Copy(p.stdout, from)
-		return err
-	}
-	for lines := bufio.NewReader(from); ; {
-		line, err := lines.ReadString('\n')
-		if _, failed := io.WriteString(p.stdout, terminal.Lines(line)); failed != nil || errors.Is(err, io.EOF) {
-			return failed
-		}
-		if err != nil {
-			return err
-		}
-	}
 }

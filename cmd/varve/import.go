@@ -255,9 +255,9 @@ func (i *importer) compare(ctx context.Context, from *transfer.Relabelled, to *t
 
 // correctCommand begins a correction of the same server and tenant.
 func (i *importer) correctCommand() string {
-	command := "varve correct --url=" + word(i.url)
+	command := "varve correct --url=" + terminal.ShellWord(i.url)
 	if i.reach.Tenant != "" {
-		command += " --tenant=" + word(i.reach.Tenant)
+		command += " --tenant=" + terminal.ShellWord(i.reach.Tenant)
 	}
 	return command
 }

@@ -120,7 +120,7 @@ func TestImportFindsASuccessorAmongManySeries(t *testing.T) {
 		fmt.Fprintf(&live, `m{db="home",id="%04d"} `, i)
 	}
 	importSeries(t, address, live.String(), time.Now())
-	if out := importSeries(t, address, `m{id="2999"}`, time.Now().Add(-time.Hour)); !strings.Contains(out, "--set='db=home'") {
+	if out := importSeries(t, address, `m{id="2999"}`, time.Now().Add(-time.Hour)); !strings.Contains(out, "--set=db=home") {
 		t.Error(out)
 	}
 }

@@ -286,7 +286,7 @@ func (p *program) kvScanCommand() *cobra.Command {
 	cmd := newKVCommand("scan KEYSPACE [PREFIX]", "list keys", kvScanHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		c.Waiting = p.sayWaiting
 		out, shown := bufio.NewWriter(p.stdout), 0
-		lines := json.NewEncoder(p.forJSON(out))
+		lines := json.NewEncoder(out)
 		lines.SetEscapeHTML(false)
 		missing, err := c.Scan(ctx, optional(args, 0), values, func(row keys.Row) (err error) {
 			if values {
@@ -329,7 +329,7 @@ func (p *program) kvScanCommand() *cobra.Command {
 
 func (p *program) kvWatchCommand() *cobra.Command {
 	w := keys.Watch{
-		Event: func(data []byte) error { _, err := fmt.Fprintf(p.forJSON(p.stdout), "%s\n", data); return err },
+		Event: func(data []byte) error { _, err := fmt.Fprintf(p.stdout, "%s\n", data); return err },
 		Lost:  func(err error) { fmt.Fprintf(p.stderr, "varve: connecting again: %s\n", terminal.Text(err.Error())) },
 	}
 	cmd := newKVCommand("watch KEYSPACE [PREFIX]", "print changes as they happen", kvWatchHelp, func(ctx context.Context, c *keys.Client, args []string) error {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -97,7 +96,7 @@ func (p *program) reportImport(counts keys.Counts) error {
 func (p *program) kvExportCommand() *cobra.Command {
 	return newKVCommand("export KEYSPACE [PREFIX]", "write JSON lines", kvExportHelp, func(ctx context.Context, c *keys.Client, args []string) error {
 		c.Waiting = p.sayWaiting
-		count, missing, err := c.Export(ctx, optional(args, 0), p.forJSON(p.stdout))
+		count, missing, err := c.Export(ctx, optional(args, 0), p.stdout)
 		fmt.Fprintf(p.stderr, "%s exported\n", readable.Plural(count, "key"))
 		if err == nil && count+missing.Omitted == 0 {
 			p.sayIfNoKeyspace(ctx, c)
@@ -127,12 +126,4 @@ func leftOut(m keys.Missing) error {
 		lost = append(lost, errors.New(m.Warning))
 	}
 	return errors.Join(lost...)
-}
-
-// forJSON returns the writer for lines of a server's JSON. It escapes them if standard output is a terminal.
-func (p *program) forJSON(out io.Writer) io.Writer {
-	if p.screen.Terminal {
-		return &terminal.JSONWriter{To: out}
-	}
-	return out
 }

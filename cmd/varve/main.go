@@ -46,6 +46,9 @@ func main() {
 		args: arguments(os.Args), env: os.Environ(), readFile: os.ReadFile,
 		stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr, screen: terminal.SizeOf(os.Stdout, os.Getenv),
 	}
+	if terminal.SizeOf(os.Stderr, os.Getenv).Terminal {
+		p.stderr = &terminal.Writer{To: os.Stderr, Progress: true}
+	}
 	os.Exit(p.run(ctx))
 }
 
@@ -116,6 +119,9 @@ func (p *program) run(ctx context.Context) int {
 	config.RegisterOwnAlerts(docs.Alerts)
 	p.screen.Columns = cmp.Or(p.screen.Columns, 80)
 	p.screen.Rows = cmp.Or(p.screen.Rows, 24)
+	if p.screen.Terminal { // So no command has to remember that its output has texts of others.
+		p.stdout = &terminal.Writer{To: p.stdout}
+	}
 	root, args := p.rootCommand(), slices.Clone(p.args)
 	if len(args) == 0 {
 		fmt.Fprint(p.stdout, helpText(root, p.columns()))
@@ -129,7 +135,7 @@ func (p *program) run(ctx context.Context) int {
 	case slices.Contains(commandNames(root.Commands()), name): // varve --version
 		args[0] = name
 	case p.inImage() && strings.HasPrefix(args[0], "-"): // docker run varve --retention.time=1y
-		args = slices.Concat(imageCommand, args)
+		args = slices.Insert(args, 0, "serve")
 	}
 	code := p.exitCode(execute(ctx, root, args, p.stdout))
 	p.logQueue.Flush()

@@ -45,7 +45,7 @@ func TestExitCodesAndHelp(t *testing.T) {
 		{[]string{"health", "127.0.0.1:7480"}, nil, exitUsage, "", "write --url=127.0.0.1:7480"},
 		{[]string{"query", "up", "http://a:secret@host"}, nil, exitUsage, "", "write --url=http://***@host"},
 		{[]string{"query", "-1"}, nil, exitUsage, "", "write -- before"},
-		{[]string{"export", "up"}, nil, exitUsage, "", "write --match='up'"},
+		{[]string{"export", "up"}, nil, exitUsage, "", "write --match=up"},
 		{[]string{"import", "history.jsonl"}, nil, exitUsage, "", "the kinds are prometheus-tsdb remote-read"},
 		{[]string{"backup", "--verify=latest"}, nil, exitUsage, "", "--to=/mnt/backups"},
 		{[]string{"backup", "--keep-last=3"}, nil, exitUsage, "", "with --keep-last, say where"},

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/internal/platform/owner"
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 // ownerAdvice says how a user and group get the data folder, if err comes from a file or folder
@@ -31,7 +32,7 @@ func (p *program) ownerAdvice(err error, folder string, user, group int) string 
 		return ""
 	}
 	facts := fmt.Sprintf("%s belongs to user %d, and Varve runs as user %d", obstacle, id, user)
-	chown := fmt.Sprintf("chown -R %d:%d %q", user, group, folder)
+	chown := fmt.Sprintf("chown -R %d:%d %s", user, group, terminal.ShellWord(folder))
 	switch {
 	case !isInFolder(obstacle, folder): // A parent such as /var/lib must keep its owner.
 		return fmt.Sprintf("%s: create the data folder where that user can reach it, and run %s", facts, chown)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 func TestARefusedFolderNamesBothUsers(t *testing.T) {
@@ -17,12 +19,12 @@ func TestARefusedFolderNamesBothUsers(t *testing.T) {
 	}
 	for _, c := range []struct{ data, path, env, want string }{
 		{folder, folder + "/store", "", "or run"},
-		{folder, folder + "/store", imageVariable + "=1", "busybox"},
+		{folder, folder + "/store", "IN_VARVE_IMAGE=1", "busybox"},
 		{folder + "/a/b", folder + "/a", "", "can reach it, and run"},
 	} {
 		p := program{env: []string{c.env}}
 		got := p.ownerAdvice(refused(c.path), c.data, other, 7)
-		if !strings.HasPrefix(got, facts) || !strings.Contains(got, fmt.Sprintf("%s chown -R %d:7 %q", c.want, other, c.data)) {
+		if !strings.HasPrefix(got, facts) || !strings.Contains(got, fmt.Sprintf("%s chown -R %d:7 %s", c.want, other, terminal.ShellWord(c.data))) {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

@@ -36,7 +36,7 @@ func (c *questioner) sayWhyEmpty(ctx context.Context, client *terminal.Client, q
 	for _, f := range askWhy(ctx, client, q) {
 		say(f.Text)
 		for _, fix := range f.Corrections {
-			try := "varve query '" + strings.ReplaceAll(fix.Query, "'", `'\''`) + "'"
+			try := "varve query " + terminal.ShellWord(fix.Query)
 			switch {
 			case fix.Start != 0:
 				try += fmt.Sprintf(" --start=%.3f --end=%.3f", fix.Start, fix.End)

@@ -97,7 +97,7 @@ func (p *program) varveRedis(l redisLogin, address string) (redis.Server, error)
 func (p *program) redisView() redis.View {
 	const logInterval = 10 * time.Second
 	var screen terminal.Size
-	if file, ok := p.stderr.(*os.File); ok {
+	if file, ok := terminal.Unescaped(p.stderr).(*os.File); ok {
 		screen = terminal.SizeOf(file, os.Getenv)
 	}
 	logged := time.Now()

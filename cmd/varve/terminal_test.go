@@ -53,6 +53,26 @@ func TestErrorsAreShownAsText(t *testing.T) {
 	}
 }
 
+func TestEveryFormatIsTextOnATerminalAndUnchangedInAPipe(t *testing.T) {
+	const label = `"a\u001b]0;T\u0007` + "\u009b\u202e" + `"`
+	address, _ := apiServer(t, 200, map[string]string{
+		"/api/v1/query":  `{"status":"success","data":{"resultType":"vector","result":[{"metric":{"l":` + label + `},"value":[1,"1"]}]}}`,
+		"/api/v1/export": `{"metric":{"l":` + label + `},"values":[1],"timestamps":[1]}` + "\n",
+	})
+	for _, command := range []string{"query up --format=csv", "query up --format=json", "export --match=up"} {
+		for _, onTerminal := range []bool{true, false} {
+			var out, errs strings.Builder
+			p := program{args: append(strings.Fields(command), "--url="+address), stdout: &out, stderr: &errs, readFile: os.ReadFile}
+			p.screen.Terminal = onTerminal
+			p.run(t.Context())
+			escaped := strings.Contains(out.String(), `\u009b\u202e`)
+			if escaped != onTerminal || strings.ContainsAny(out.String(), "\x1b\a\u009b\u202e") == onTerminal {
+				t.Errorf("varve %s, on a terminal: %t: %q %s", command, onTerminal, &out, &errs)
+			}
+		}
+	}
+}
+
 // TestPasswordsInAddresses expects them to be sent, and never to be shown.
 func TestPasswordsInAddresses(t *testing.T) {
 	user, password := "", ""

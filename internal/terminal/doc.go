@@ -5,5 +5,5 @@
 // Above: cmd/varve, and what of server writes for its commands. Below: internal/unixtime
 // and Prometheus's notation.
 // Concurrency: everything may be used by several goroutines, an io.Writer by one.
-// Read ask.go first, then table.go and graph.go; when.go for times, text.go for texts.
+// Read ask.go first, then table.go and graph.go; when.go for times, text.go, writer.go and shell.go for texts.
 package terminal

@@ -23,6 +23,8 @@ func Text(s string) string {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[i])
+		case r == unicode.MaxASCII: // JSON may hold it raw, and has no \x7f.
+			b.WriteString(`\u007f`)
 		case commands(r):
 			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
 		default:

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/keys/crdt"
 	"github.com/varve-db/varve/keys/policy"
 	"github.com/varve-db/varve/keys/record"
@@ -224,8 +225,8 @@ func lossText(name string, copies, w int, at time.Time) string {
 	} else if w == 1 {
 		what = "at least one copy, and with w=1 may lack writes from before"
 	}
-	return fmt.Sprintf("%s has lost %s %s: import its keys, and run varve cluster accept-loss keyspace/%[1]s",
-		name, what, at.Format(time.RFC3339))
+	return fmt.Sprintf("%s has lost %s %s: import its keys, and run varve cluster accept-loss %s",
+		name, what, at.Format(time.RFC3339), terminal.ShellWord("keyspace/"+name))
 }
 
 // Warning says what an operator has to decide about a keyspace, or is empty.

@@ -94,3 +94,12 @@ func TestAFailureAgesAfterTheClockHasSteppedBack(t *testing.T) {
 		t.Errorf("it fails since %s", s.FailingSince)
 	}
 }
+
+func TestTheAdviceQuotesAReceiverForAShell(t *testing.T) {
+	var failing State
+	failing.Record("connection refused", 0)
+	found := judgeReceivers(map[string][]Receiver{"blue": {{Name: "ops $(date)", Integrations: []Integration{{"webhook", failing}}}}})
+	if want := "varve status --test-receiver='ops $(date)'"; len(found) != 1 || !strings.Contains(found[0].Advice, want) {
+		t.Errorf("want %s in %+v", want, found)
+	}
+}

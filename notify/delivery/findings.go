@@ -10,6 +10,7 @@ import (
 
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/tenant"
 )
 
@@ -78,7 +79,7 @@ func judgeReceivers(byTenant map[string][]Receiver) (all []health.Finding) {
 			}
 			f.Kind = "receiver-fails"
 			f.Tenant = name
-			f.Advice = fmt.Sprintf("Check the receiver and its settings, then run varve status --test-receiver=%q.", r.Name)
+			f.Advice = "Check the receiver and its settings, then run varve status --test-receiver=" + terminal.ShellWord(r.Name) + "."
 			all = append(all, f)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/gap"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/region"
 )
 
@@ -144,8 +145,8 @@ func (p *planner) objection(spans []span) string {
 	}
 	for _, f := range p.facts.labelled(hull(spans...)) {
 		if f.From == peer && f.By != p.self && (f.Name != a.Name || f.Value != a.Value) {
-			return fmt.Sprintf("%s has this history with another label: run %s --start=%s --label=%s=%s",
-				f.By, command, timeText(a.Start), f.Name, f.Value)
+			return fmt.Sprintf("%s has this history with another label: run %s --start=%s --label=%s",
+				f.By, command, timeText(a.Start), terminal.ShellWord(f.Name+"="+f.Value))
 		}
 	}
 	own := minus(p.facts.own(peer), p.facts.adopted(peer, p.self))
@@ -155,8 +156,8 @@ func (p *planner) objection(spans []span) string {
 	}
 	why := fmt.Sprintf("%s shares its samples of %s with another region, so a label would double them: run ", peer, hull(shared...))
 	if alone := within(own, hull(spans...)); len(alone) > 0 && alone[0].Min < alone[0].Max {
-		why += fmt.Sprintf("%s --start=%s --end=%s --label=%s=%s for the times that were its own, and then ",
-			command, timeText(alone[0].Min), timeText(alone[0].Max), a.Name, a.Value)
+		why += fmt.Sprintf("%s --start=%s --end=%s --label=%s for the times that were its own, and then ",
+			command, timeText(alone[0].Min), timeText(alone[0].Max), terminal.ShellWord(a.Name+"="+a.Value))
 	}
 	return why + fmt.Sprintf("%s --start=%s without --label", command, timeText(a.Start))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/keys/crdt"
 	"github.com/varve-db/varve/keys/policy"
 	"github.com/varve-db/varve/kv"
@@ -121,7 +122,7 @@ func (o owed) text(name string) string {
 	switch {
 	case o.Policy == nil:
 		return o.Peer + " shares the keyspace " + name + " with this region, which has a new or restored data folder: " +
-			"run varve kv declare " + name + " with the same policy here, or without regions for a local keyspace"
+			"run varve kv declare " + terminal.ShellWord(name) + " with the same policy here, or without regions for a local keyspace"
 	case o.Error != "":
 		return "the declaration of " + name + " cannot be taken back from " + o.Peer + ": " + o.Error +
 			"; declare it yourself, without regions if you need its local keys"

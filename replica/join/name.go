@@ -8,6 +8,7 @@ import (
 
 	"github.com/varve-db/varve/cluster/log"
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -29,9 +30,9 @@ var ErrOthersName = errors.New("a folder belongs to one member")
 var errOthersStore = errors.New("the store is another member's")
 
 func (n *Node) othersName(owner, whose string) error {
-	return fmt.Errorf("%w: %s is the folder of %q, and %q is the name of %s. Start this folder with --cluster.name=%[3]s, "+
+	return fmt.Errorf("%w: %s is the folder of %q, and %q is the name of %s. Start this folder with --cluster.name=%s, "+
 		"on any machine. To replace a lost %[4]q, start that node with an empty folder while the others have a leader",
-		ErrOthersName, n.o.Folder, owner, n.o.Name, whose)
+		ErrOthersName, n.o.Folder, owner, n.o.Name, whose, terminal.ShellWord(owner))
 }
 
 // checkName refuses a new name that is another node's. It changes nothing.

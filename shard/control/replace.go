@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/placement"
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 const (
@@ -220,7 +221,7 @@ func (l *loop) begin(ctx context.Context, r Replacement, found survey, outage er
 	after := l.options.Settings().ReplaceAfter
 	now := l.options.Now()
 	if outage != nil {
-		r.Waiting = outage.Error() + "; varve cluster drain " + r.Node + " replaces it all the same"
+		r.Waiting = outage.Error() + "; varve cluster drain " + terminal.ShellWord(r.Node) + " replaces it all the same"
 		if l.since("outage", 0, true) >= after {
 			r.State = Blocked
 		}
