@@ -22,6 +22,7 @@
 // needs, and a survey names the backups that stay broken (survey.go).
 //
 // Beside the store, a backup lists its values in S3 (external.go) and its late writes (later.go).
+// A server deletes no value in S3 that a backup lists (needed.go).
 // It says whose it is (about.go, lineage.go), so that a restore does not take another store's by chance (choose.go).
 // The backups of a related store can prove that this one has missed writes (relatives.go).
 // So can its own backups, after its volume was rolled back (rollback.go).

@@ -357,7 +357,8 @@ func (j *Job) prune(ctx context.Context, in Repository, result *Result) error {
 	}
 	own := j.lineage()
 	err := j.lock(Pruning).Hold(ctx, in, func(ctx context.Context) (err error) {
-		result.Removed, result.Freed, err = Prune(ctx, in, Keep{Last: j.options.Keep, Of: &own}, j.options.Now(), j.rolledBack()...)
+		keep := Keep{Last: j.options.Keep, Schedule: j.options.Schedule, Of: &own}
+		result.Removed, result.Freed, err = Prune(ctx, in, keep, j.options.Now(), j.rolledBack()...)
 		return err
 	})
 	if err != nil {

@@ -19,6 +19,9 @@ import (
 type Keep struct {
 	Last   int           // so many of the newest, and so many of the newest good ones
 	Within time.Duration // and those taken within this time
+	// Schedule, if set, also keeps the first backup after each of the newest Last scheduled times, and the first good one.
+	// So backups on request displace no scheduled one. A scheduled time without a backup does not count.
+	Schedule Schedule
 	// Of, if set, leaves all backups alone that no server of that store has made. So a server that
 	// has lost its data does not prune the backups of that data, and a copy prunes none of its original.
 	Of *Lineage
@@ -51,6 +54,7 @@ func Prune(ctx context.Context, in Repository, keep Keep, now time.Time, spared 
 			return nil, 0, fmt.Errorf("prune: %w", err)
 		}
 	}
+	p.spareScheduled()
 	gone = p.gone
 	slices.Reverse(gone)
 	for i, name := range gone {
@@ -93,9 +97,37 @@ type pruning struct {
 	age, goodAge         int     // in backups that can be read, and in good ones
 	newest               Lineage // of the first backup that counts
 	others               []Entry // one backup of each store that newest does not replace
+	firsts, goodFirsts   []first // the newest first
 	used                 map[string]bool
 	gone                 []string
 	unreadable, archived error // why no object may go
+}
+
+// first is the oldest backup that pruning has met between two scheduled times.
+type first struct {
+	name  string
+	until time.Time // the later of the two
+	files []File    // nil if the backup stays anyway
+}
+
+// noteFirst returns firsts with a backup that is older than all of them.
+func (p *pruning) noteFirst(firsts []first, f first) []first {
+	switch n := len(firsts); {
+	case f.until.IsZero(): // There is no schedule.
+	case n > 0 && firsts[n-1].until.Equal(f.until):
+		firsts[n-1] = f
+	case n < p.keep.Last:
+		firsts = append(firsts, f)
+	}
+	return firsts
+}
+
+// spareScheduled follows the last judge, since only then are the first backups known.
+func (p *pruning) spareScheduled() {
+	for _, f := range slices.Concat(p.firsts, p.goodFirsts) {
+		p.gone = slices.DeleteFunc(p.gone, func(name string) bool { return name == f.name })
+		p.use(f.name, f.files)
+	}
 }
 
 // ofOtherStore also counts the earlier backups of an original that ran on beside its copy.
@@ -144,17 +176,30 @@ func (p *pruning) judge(ctx context.Context, from *manifestReader, name string) 
 		}
 		last := max(p.keep.Last, 1)
 		stays = p.age <= last || good && p.goodAge <= last || p.now.Sub(m.Taken) <= p.keep.Within
+		f := first{name: name, until: p.keep.Schedule.Next(m.Taken)}
+		if !stays {
+			f.files = m.Files
+		}
+		p.firsts = p.noteFirst(p.firsts, f)
+		if good {
+			p.goodFirsts = p.noteFirst(p.goodFirsts, f)
+		}
 	}
 	if !stays {
 		p.gone = append(p.gone, name)
 		return nil
 	}
+	p.use(name, m.Files)
+	return nil
+}
+
+// use notes the objects and marks of a backup that stays.
+func (p *pruning) use(name string, files []File) {
 	p.used[retiredMark(name)] = true
-	for _, f := range m.Files {
+	for _, f := range files {
 		p.used[f.object()] = true
 		if p.held.marks[f.mark()] {
 			p.used[f.mark()] = true
 		}
 	}
-	return nil
 }

@@ -28,10 +28,9 @@ func TestBackupsAndRestoresTellOfValuesInS3(t *testing.T) {
 	bucket := httptest.NewServer(gofakes3.New(s3mem.New(), gofakes3.WithAutoBucket(true)).Server())
 	t.Cleanup(bucket.Close)
 	folder, backups := t.TempDir(), t.TempDir()
-	start := func(keep time.Duration) *testNode {
+	start := func() *testNode {
 		return startFull(t, folder, func(c *config.Config, _ *Options) {
 			c.Blobs.S3 = config.S3{Endpoint: bucket.Listener.Addr().String(), Region: "us-east-1", Insecure: true, PathStyle: true}
-			c.Blobs.KeepObjects = keep
 			c.Backup.To = backups
 		})
 	}
@@ -47,17 +46,16 @@ func TestBackupsAndRestoresTellOfValuesInS3(t *testing.T) {
 		}
 	}
 	const status = "/api/v1/status/health"
-	n := start(time.Hour)
+	n := start()
 	n.do("PUT", "/kv/spaces/files", `{"value_max":"8MiB","external":"s3://files/x","external_above":"1MiB"}`).want(t, "a policy", 201, "")
 	for _, key := range []string{"a", "b"} {
 		n.do("PUT", "/kv/v1/files/"+key, strings.Repeat("v", 1<<20+1)).want(t, "a value", 201, "")
 	}
-	n.get(status).want(t, "the original", 200, "kv.s3.keep-deleted to at least 1w")
 	backUp("http://" + n.Address())
 	editStopped(t, n, folder, (*pebblekv.Store).MarkRestored)
 	backUp("")
 
-	n = start(7 * 24 * time.Hour)
+	n = start()
 	n.do("DELETE", "/kv/v1/files/a", "").want(t, "a deletion", 204, "")
 	n.get(status).want(t, "the restored server", 200, "objects-held")
 	n.do("POST", "/api/v1/admin/cluster/accept_loss?name=all", "").want(t, "the acceptance", 200, "")
@@ -66,16 +64,53 @@ func TestBackupsAndRestoresTellOfValuesInS3(t *testing.T) {
 	}
 }
 
+//test:unraced
+func TestValuesInS3StayAsLongAsTheirBackup(t *testing.T) {
+	n, objects, _ := withValuesInS3(t, t.TempDir(), func(c *config.Config, o *Options) {
+		o.Now = running()
+		c.Blobs.KeepObjects = time.Second
+		c.Backup = config.Backup{To: t.TempDir(), Keep: 1}
+	})
+	backUp := func() { n.do("POST", "/api/v1/admin/backup", "").want(t, "a backup", 200, "") }
+	awaitObjects := func(want int) {
+		eventually(t, "the removal of objects", func() string {
+			if list, err := objects.ListBucket("files", nil, gofakes3.ListBucketPage{}); err != nil || len(list.Contents) != want {
+				return fmt.Sprintf("want %d objects: %+v, %v", want, list, err)
+			}
+			return ""
+		})
+	}
+	backUp()
+	n.do("PUT", "/kv/v1/files/later", strings.Repeat("v", 1<<20+1)).want(t, "a value", 201, "")
+	for _, key := range []string{"a", "later"} {
+		n.do("DELETE", "/kv/v1/files/"+key, "").want(t, "a deletion", 204, "")
+	}
+	awaitObjects(2) // The object of a was due first.
+	look := offline.Backups{
+		Repository: offline.Repository{Where: n.Config().Backup.To}, Console: offline.Console{Out: io.Discard, Progress: io.Discard},
+	}
+	if err := look.Verify(t.Context(), backup.Latest); err != nil {
+		t.Fatal(err)
+	}
+	backUp()
+	awaitObjects(1)
+}
+
 // withValuesInS3 stores two values in a bucket. Start serves a folder with that bucket.
-func withValuesInS3(t *testing.T, folder string) (n *testNode, objects *s3mem.Backend, start func(string) *testNode) {
+func withValuesInS3(t *testing.T, folder string, set ...func(*config.Config, *Options)) (
+	n *testNode, objects *s3mem.Backend, start func(string) *testNode,
+) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "test")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "test")
 	objects = s3mem.New()
 	bucket := httptest.NewServer(gofakes3.New(objects, gofakes3.WithAutoBucket(true)).Server())
 	t.Cleanup(bucket.Close)
 	start = func(folder string) *testNode {
-		return startFull(t, folder, func(c *config.Config, _ *Options) {
+		return startFull(t, folder, func(c *config.Config, o *Options) {
 			c.Blobs.S3 = config.S3{Endpoint: bucket.Listener.Addr().String(), Region: "us-east-1", Insecure: true, PathStyle: true}
+			for _, change := range set {
+				change(c, o)
+			}
 		})
 	}
 	n = start(folder)

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
-
-	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
@@ -15,30 +14,65 @@ import (
 	"github.com/varve-db/varve/kv/keyspace"
 )
 
-const (
-	// keepObjectsMax is the greatest value of the setting kv.s3.keep-deleted.
-	keepObjectsMax = 10 * 365 * 24 * time.Hour
-	// searchObjectsEvery spaces the searches of Findings, which may read all owners.
-	searchObjectsEvery = 5 * time.Minute
-)
+// listEveryMax spaces the looks at the backups while objects are due.
+const listEveryMax = time.Minute
 
-// objectSearch is a result of HasObjects.
-type objectSearch struct {
-	at    time.Time
-	found bool
+// ErrBackingUp means that a backup runs, which may need any object.
+var ErrBackingUp = errors.New("a backup is running")
+
+// Backups tells which objects the kept backups need.
+type Backups interface {
+	// Update reads the backups. It may fail with ErrBackingUp.
+	Update(context.Context) error
+	// Has reports whether a backup needs an object. It holds after an Update that has succeeded.
+	Has(address string) bool
 }
 
-// Findings says that objects are deleted before the backups that name them, or are not deleted at all.
+// backupsLook is the last look at the backups.
+type backupsLook struct {
+	mu sync.Mutex
+	at time.Time
+	// unfinished says that more objects may have been due at that time than one round takes.
+	unfinished bool
+}
+
+// dueObjects returns objects whose time has passed, and that no Reader and no backup needs.
+//
+// A look at the backups holds for the objects that were due before it. A backup with such an object has taken its snapshot
+// at least KeepObjects earlier, so it was running or complete at the look.
+func (s *Store) dueObjects(ctx context.Context, store kv.Store) (due []note, looked bool, err error) {
+	dueAt := func(t time.Time) []byte { return retiredKey(t.Add(time.Millisecond), id{}) }
+	now, backups := s.options.Now(), s.options.Backups
+	if backups == nil {
+		due, err = notes(store, kindRetired, dueAt(now), func(n note) bool { return !s.beingRead(n.id) })
+		return due, true, err
+	}
+	look := &s.look
+	look.mu.Lock()
+	defer look.mu.Unlock()
+	if !look.unfinished {
+		if now.Sub(look.at).Abs() < min(time.Duration(s.keepObjects.Load()), listEveryMax) {
+			return nil, false, nil
+		}
+		if waiting, err := kv.Any(store, prefix(kindRetired), dueAt(now)); err != nil || !waiting {
+			return nil, true, err
+		}
+		look.at = now
+		switch err := backups.Update(ctx); {
+		case errors.Is(err, ErrBackingUp):
+			return nil, false, nil
+		case err != nil:
+			return nil, true, fmt.Errorf("find out which of them the backups need: %w", err)
+		}
+	}
+	due, err = notes(store, kindRetired, dueAt(look.at), func(n note) bool { return !backups.Has(n.address) && !s.beingRead(n.id) })
+	look.unfinished = len(due) == collectRowsMax
+	return due, true, err
+}
+
+// Findings says that no object is deleted.
 func (s *Store) Findings(context.Context) (found []health.Finding) {
 	const page = " See docs/keys/LARGE-VALUES.md#backups"
-	keep, needed := time.Duration(s.keepObjects.Load()), min(s.options.BackupsKept, keepObjectsMax)
-	if keep < needed && s.hadObjects() {
-		found = append(found, health.Finding{
-			Part: "backup", Kind: "backups-outlive-objects", Severity: health.Warning,
-			Text:   fmt.Sprintf("A backup loses a value in S3 %s after that value is replaced or deleted.", model.Duration(keep)),
-			Advice: fmt.Sprintf("Set kv.s3.keep-deleted to at least %s, or keep backups for a shorter time.", model.Duration(needed)) + page,
-		})
-	}
 	if !s.held() {
 		return found
 	}
@@ -53,16 +87,6 @@ func (s *Store) Findings(context.Context) (found []health.Finding) {
 }
 
 func (s *Store) held() bool { return s.options.Hold != nil && s.options.Hold() }
-
-// hadObjects returns a recent result of HasObjects.
-func (s *Store) hadObjects() bool {
-	last, now := s.external.Load(), s.options.Now()
-	if last == nil || now.Sub(last.at).Abs() >= searchObjectsEvery {
-		last = &objectSearch{now, HasObjects(s.store)}
-		s.external.Store(last)
-	}
-	return last.found
-}
 
 // HasObjects reports whether any value lies in an object store.
 func HasObjects(r kv.Reader) (found bool) {
@@ -91,8 +115,8 @@ func BackupNotes(r kv.Reader) []string {
 	if !HasObjects(r) {
 		return nil
 	}
-	return []string{"the backup has only the addresses of values in S3: once it is older than kv.s3.keep-deleted, " +
-		"it lacks those that were replaced or deleted"}
+	return []string{"the backup has only the addresses of values in S3: outside the server's backup.to, " +
+		"it lacks those that were replaced or deleted once it is older than kv.s3.keep-deleted"}
 }
 
 // BackupLacks tells of the values whose chunks DropChunks has deleted ahead of the log. It reads a row of each value.

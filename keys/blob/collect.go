@@ -71,9 +71,9 @@ type note struct {
 
 // notes returns the rows of a kind below upper that are wanted. A damaged one stays, and
 // varve check reports it.
-func notes(r kv.Reader, kind byte, upper []byte, wanted func(id) bool) (found []note, err error) {
+func notes(r kv.Reader, kind byte, upper []byte, wanted func(note) bool) (found []note, err error) {
 	err = kv.Walk(r, prefix(kind), upper, func([]byte, error) {}, func(key, value []byte) bool {
-		if blob, address, err := decodeNote(key, value); err == nil && wanted(blob) {
+		if blob, address, err := decodeNote(key, value); err == nil && wanted(note{key, blob, address}) {
 			found = append(found, note{bytes.Clone(key), blob, address})
 		}
 		return len(found) < collectRowsMax
@@ -96,10 +96,10 @@ func settle(store kv.Store) error {
 //  2. It waits for commits that were begun.
 //  3. A mark that is still there has no head. One batch removes it with its chunks.
 func (s *Store) collectUploads(store kv.Store) error {
-	ended, err := notes(store, kindUpload, keyspace.PrefixEnd(prefix(kindUpload)), func(blob id) bool {
+	ended, err := notes(store, kindUpload, keyspace.PrefixEnd(prefix(kindUpload)), func(mark note) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		_, goesOn := s.uploads[blob]
+		_, goesOn := s.uploads[mark.id]
 		return !goesOn
 	})
 	if err == nil && len(ended) > 0 {
@@ -131,7 +131,7 @@ func (s *Store) removeUpload(store kv.Store, mark note) error {
 	return nil
 }
 
-// collectObjects deletes the objects that are due and that no Reader of this node uses. A row
+// collectObjects deletes the objects that dueObjects names. A row
 // goes after its object; after a failure it moves to a later time, so that it blocks no others.
 func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
 	ctx, attempt := health.BeginJob(ctx, "removal of objects in S3", health.Brief)
@@ -140,8 +140,10 @@ func (s *Store) collectObjects(ctx context.Context, store kv.Store) error {
 		attempt.Note(nil)
 		return nil
 	}
-	upper := retiredKey(s.options.Now().Add(time.Millisecond), id{})
-	due, err := notes(store, kindRetired, upper, func(blob id) bool { return !s.beingRead(blob) })
+	due, looked, err := s.dueObjects(ctx, store)
+	if !looked { // The result of the last round still holds.
+		return nil
+	}
 	if err == nil && len(due) > 0 {
 		err = settle(store) // a crash must not bring back the heads
 	}

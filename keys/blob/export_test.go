@@ -60,3 +60,6 @@ func (k *oneKey) PutHeadFirst(v Value) error {
 
 // SetHold replaces Options.Hold.
 func (k *oneKey) SetHold(held bool) { k.options.Hold = func() bool { return held } }
+
+// SetBackups replaces Options.Backups.
+func (k *oneKey) SetBackups(b Backups) { k.options.Backups = b }

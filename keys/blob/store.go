@@ -49,8 +49,8 @@ type Options struct {
 	// KeepObjects is how long an object outlives its head, for readers on other nodes and for
 	// requests that arrive late at the object store. The default is an hour.
 	KeepObjects time.Duration
-	// BackupsKept is the age that the server's own backups reach, or 0 if it makes none.
-	BackupsKept time.Duration
+	// Backups keep their objects beyond that time. It is nil if the server makes no backups.
+	Backups Backups
 	// Hold reports whether no object may be deleted: the original of a restored store may still use it. It may be nil.
 	Hold func() bool
 	// Head returns the head in the value of a key's row, or nil if that holds a small value.
@@ -85,7 +85,7 @@ type Store struct {
 	commits sync.WaitGroup
 
 	orphans     orphanSearch
-	external    atomic.Pointer[objectSearch]
+	look        backupsLook
 	unremoved   atomic.Pointer[[]byte] // the row of the last object whose deletion failed
 	keepObjects atomic.Int64           // Options.KeepObjects, as SetKeepObjects has changed it
 

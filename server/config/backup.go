@@ -27,7 +27,7 @@ func (b *Backup) settings() []Setting {
 			value: textValue{&b.To}},
 		{Name: "backup.schedule", Default: "1d", Help: "When backups are made, in UTC: an interval such as 6h, a cron expression such as \"30 2 * * *\", or none for backups on request only.",
 			value: scheduleValue{&b.Schedule}},
-		{Name: "backup.keep", Default: "7", Help: "How many of the server's own backups stay in backup.to; 0 keeps all.",
+		{Name: "backup.keep", Default: "7", Help: "How many scheduled backups stay in backup.to; 0 keeps all. A backup on request displaces none of them, and stays until so many newer backups exist.",
 			value: countValue{&b.Keep}},
 		{Name: "backup.s3.endpoint", Help: "Host and port of the S3 server for backups; empty means AWS.",
 			value: textValue{&b.S3.Endpoint}},

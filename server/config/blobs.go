@@ -27,7 +27,7 @@ func (b *Blobs) settings() []Setting {
 			value: boolValue{&b.S3.PathStyle}},
 		{Name: "kv.s3.timeout", Default: "1m", Help: "Longest wait for the S3 server to accept or send more bytes. A request is sent up to eight times.",
 			value: durationValue{&b.Timeout}},
-		{Name: "kv.s3.keep-deleted", Default: "1h", Help: "Time for which the object of a deleted or replaced value stays. Downloads at other nodes and restored backups rely on it.",
+		{Name: "kv.s3.keep-deleted", Default: "1h", Help: "Least time for which the object of a deleted or replaced value stays. It also stays while a backup in backup.to needs it. Downloads at other nodes and backups in other places rely on this time.",
 			value: durationValue{&b.KeepObjects}},
 	}
 }

@@ -1,8 +1,12 @@
 package keys
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"time"
 
+	"github.com/varve-db/varve/backup"
 	"github.com/varve-db/varve/internal/s3client"
 	"github.com/varve-db/varve/keys/blob"
 	"github.com/varve-db/varve/keys/blob/s3"
@@ -27,7 +31,7 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part.Part, _ er
 		options.Disk = v.store.Own
 	}
 	if backups := v.node.Config.Backup; backups.To != "" {
-		options.BackupsKept = backups.Schedule.Span(n.Now(), backups.Keep)
+		options.Backups = keptBackups{backup.NewNeeded(), backups.Location(), n.Now}
 	}
 	store = blob.New(v.store.Values, options)
 	uploads = part.Part{Name: "uploads", Close: part.Infallible(func() {
@@ -42,4 +46,24 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part.Part, _ er
 			return nil
 		},
 	}, uploads, nil
+}
+
+// keptBackups are those in backup.to. The leader of each shard reads them for its own objects.
+type keptBackups struct {
+	*backup.Needed
+	at  backup.Location
+	now func() time.Time
+}
+
+// Update implements blob.Backups.
+func (k keptBackups) Update(ctx context.Context) error {
+	in, done, err := k.at.Open(false)
+	if err != nil {
+		return err
+	}
+	err = errors.Join(k.Needed.Update(ctx, in, k.now), done())
+	if errors.Is(err, backup.ErrBusy) {
+		return blob.ErrBackingUp
+	}
+	return err
 }
