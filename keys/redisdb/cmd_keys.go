@@ -64,10 +64,16 @@ func flushdb(r *request) {
 	if len(r.args) > 1 {
 		r.choice(1, "sync", "async")
 	}
-	if !r.failIf(len(r.args) > 2, errSyntax) {
-		r.db.Flush()
-		r.OK()
+	if r.failIf(len(r.args) > 2, errSyntax) {
+		return
 	}
+	apply, err := r.db.PrepareClear(r.db.stamp)
+	if err != nil {
+		r.fail("ERR " + err.Error())
+		return
+	}
+	apply()
+	r.OK()
 }
 
 func keys(r *request) {

@@ -10,7 +10,7 @@ const (
 var commandDeviations = map[string]string{
 	"bitop":       "DIFF, DIFF1, ANDOR and ONE of Redis 8 are missing.",
 	"dump":        "The payload is not compressed. Valkey does not accept a hash whose fields expire, which has the form of Redis 7.4.",
-	"flushdb":     "ASYNC is accepted, and memory is freed before the reply.",
+	"flushdb":     "Topics stay, also after FLUSHALL. ASYNC is accepted, and the keys are gone before the reply.",
 	"hrandfield":  deviationRandom,
 	"lcs":         "The product of the two lengths is at most 32 million.",
 	"object":      "ENCODING names what Redis would choose for the value if it were stored anew. REFCOUNT is always 1.",

@@ -17,6 +17,7 @@
 // Read db.go first, then request.go, keys.go and collection.go. commands.go is
 // the table, and each cmd_*.go has one group of commands. overflow.go outlines a DB that is
 // larger than its memory, values.go, inspect.go and edit.go serve doors that send no commands,
-// and move.go takes keys to another DB. trim.go, recycle.go and loadstep.go spread the work on a
+// move.go takes keys to another DB, and clear.go removes all but the topics.
+// trim.go, recycle.go and loadstep.go spread the work on a
 // large collection over many calls. packing.go and packed*.go keep a small collection in one block.
 package redisdb

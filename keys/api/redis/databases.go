@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/varve-db/varve/keys/redisdb"
@@ -40,11 +41,21 @@ func (c *session) flushAll(args [][]byte) {
 			return
 		}
 	}
+	var prepared []func()
+	for n, end := c.databases(); n < end; n++ {
+		if c.server.Replicated(n) {
+			continue
+		}
+		apply, err := c.server.set.DB(n).PrepareClear(c.server.set.Stamp())
+		if err != nil {
+			c.reply.Error(fmt.Sprintf("ERR database %d: %v", n, err))
+			return
+		}
+		prepared = append(prepared, apply)
+	}
 	c.server.invalidateOnce(func() {
-		for n, end := c.databases(); n < end; n++ {
-			if !c.server.Replicated(n) {
-				c.server.set.DB(n).Flush()
-			}
+		for _, apply := range prepared {
+			apply()
 		}
 	})
 	c.reply.OK()

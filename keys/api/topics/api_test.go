@@ -323,6 +323,9 @@ func TestAStreamGoesOnAfterItsLastEvent(t *testing.T) {
 			expect(event)
 		}
 		d.redis.Do("FLUSHALL")
+		d.do("POST /t/messages after")
+		expect("id: 1000-5")
+		d.redis.Do("DEL", "t")
 		expect("event: error")
 		expect("")
 	})
