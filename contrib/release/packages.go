@@ -17,6 +17,9 @@ import (
 	"github.com/goreleaser/nfpm/v2/rpm"
 )
 
+// settingsFolder holds secrets, so only root and the service's group may enter it.
+const settingsFolder = "/etc/varve/"
+
 // distribution is what differs between the families of Linux.
 type distribution struct {
 	packager      nfpm.Packager
@@ -44,7 +47,10 @@ func (b *bundle) writePackage(w io.Writer, d distribution) error {
 		Description: summary + "\nOne static binary stores samples, runs PromQL queries and serves a web UI.",
 	}
 	info.Depends, info.Recommends = []string{d.useradd, d.kill}, []string{"ca-certificates"}
-	info.Scripts = nfpm.Scripts{PostInstall: "scripts/postinstall", PreRemove: "scripts/preremove", PostRemove: "scripts/postremove"}
+	info.Scripts = nfpm.Scripts{
+		PreInstall: "scripts/preinstall", PostInstall: "scripts/postinstall",
+		PreRemove: "scripts/preremove", PostRemove: "scripts/postremove",
+	}
 	info.RPM.BuildHost = "localhost" // The real name would make two builds differ.
 	if info.Contents, err = stage(installed, filepath.Join(b.scratch, "package")); err != nil {
 		return err
@@ -58,6 +64,7 @@ func (b *bundle) writePackage(w io.Writer, d distribution) error {
 var packagedUnit = strings.NewReplacer(
 	"/usr/local/bin/", "/usr/bin/",
 	"DynamicUser=yes\n", "",
+	"ConfigurationDirectory=varve\n", "ConfigurationDirectory=varve\nConfigurationDirectoryMode=0750\n",
 	"time-sync.target\n", `time-sync.target var-lib-varve\x2dbackups.mount`+"\n",
 	"StateDirectory=varve varve-backups\n", `# StateDirectory= would keep the service down while a disk that is mounted here is missing.
 ExecStartPre=-+/usr/bin/install -d -o varve -g varve -m 750 /var/lib/varve-backups
@@ -71,7 +78,7 @@ func (b *bundle) installedFiles(d distribution) (tree, error) {
 	unit := packagedUnit.Replace(string(b.files["contrib/varve.service"].content))
 	installed := tree{
 		"/usr/bin/varve":                        b.files["varve"],
-		"/etc/varve/":                           {mode: 0o755},
+		settingsFolder:                          {mode: 0o750},
 		"/etc/varve/varve.yml":                  b.files["contrib/varve.yml"],
 		"/usr/lib/systemd/system/varve.service": plainFile([]byte(unit)),
 
@@ -109,6 +116,9 @@ func stage(installed tree, folder string) (files.Contents, error) {
 		f := installed[name]
 		c := &files.Content{Destination: name, FileInfo: &files.ContentFileInfo{Mode: fs.FileMode(f.mode)}}
 		contents = append(contents, c)
+		if name == settingsFolder {
+			c.FileInfo.Group = "varve"
+		}
 		switch {
 		case strings.HasSuffix(name, "/"):
 			c.Type = files.TypeDir

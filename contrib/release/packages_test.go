@@ -39,7 +39,17 @@ func TestDebFromInstallToPurge(t *testing.T) {
 
 	const edited = "retention: {time: 1y}\n"
 	write(t, root+"/etc/varve/varve.yml", edited)
+	wantPrivate := func() {
+		t.Helper()
+		wantAll(t, command(t, "stat", "-c", "%A", root+"/etc/varve"), "drwxr-x---")
+	}
+	wantPrivate()
+	if os.Geteuid() == 0 { // An earlier package has left the directory open to all.
+		command(t, "chown", "0:0", root+"/etc/varve")
+		command(t, "chmod", "755", root+"/etc/varve")
+	}
 	dpkg("--install", deb) // It takes the steps of an upgrade.
+	wantPrivate()
 	wantAll(t, read(t, root+"/etc/varve/varve.yml"), edited)
 	n = start(t, nil, line...)
 	n.wantSample()
@@ -57,6 +67,6 @@ func TestRPMIsReadByRPM(t *testing.T) {
 	file, database := artifact(t, hostName+".rpm"), "--dbpath="+t.TempDir()
 	wantAll(t, command(t, "rpm", database, "--checksig", file), "digests OK")
 	wantAll(t, command(t, "rpm", database, "-qp", "--qf", "%{VERSION}\n[%{FILENAMES} %{FILEMODES:perms} %{FILEFLAGS:fflags}\n]%{POSTIN}", file),
-		"1.2.0~rc.1\n", "/usr/bin/varve -rwxr-xr-x", "/etc/varve/varve.yml -rw-r--r-- cn",
+		"1.2.0~rc.1\n", "/usr/bin/varve -rwxr-xr-x", "/etc/varve drwxr-x---", "/etc/varve/varve.yml -rw-r--r-- cn",
 		"/usr/lib/systemd/system/varve.service", "/usr/share/zsh/site-functions/_varve", "useradd")
 }

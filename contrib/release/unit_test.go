@@ -75,7 +75,7 @@ func TestReloadOfTheServiceFailsForAWrongSetting(t *testing.T) {
 func TestUpgradeOfThePackageRestartsOnlyWithValidSettings(t *testing.T) {
 	t.Parallel()
 	root, n, moved := packagedService(t)
-	standIns := fmt.Sprintf(`getent() { true; }; chroot() { shift 2; "$@"; }
+	standIns := fmt.Sprintf(`getent() { true; }; chgrp() { true; }; chroot() { shift 2; "$@"; }
 		systemctl() { if [ "$1" = show ]; then echo %d; else echo "systemctl $1"; fi; }
 		`, n.pid)
 	for _, c := range []struct{ settings, variables, mistake string }{
