@@ -43,10 +43,10 @@ COPY --from=build /out/root/ /
 COPY --from=build /out/varve /varve
 COPY --from=build /src/LICENSE /out/THIRD_PARTY_NOTICES /
 USER 65532:65532
-# With this variable, flags without a command are added to CMD.
+# With this variable, the defaults are /data and :7480, and flags without a command go to serve.
 ENV IN_VARVE_IMAGE=1
 VOLUME /data
 EXPOSE 7480
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["/varve", "health"]
 ENTRYPOINT ["/varve"]
-CMD ["serve", "--storage.path=/data", "--http.listen=:7480"]
+CMD ["serve"]

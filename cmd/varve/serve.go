@@ -82,6 +82,9 @@ func (p *program) serveWith(ctx context.Context, o server.Options) error {
 			"advice", "varve prometheus takes over that history, and varve import prometheus-tsdb copies it")
 	}
 	if p.inImage() && o.Prometheus == nil {
+		if err := checkLeftStore(config.ImageFolder, c.Storage.Path, p.args); err != nil {
+			return usage(err)
+		}
 		warnOfLoopback(log, c.HTTP.Listen)
 	}
 	o.Build = build()

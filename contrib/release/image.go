@@ -40,9 +40,9 @@ var serveImage = imageKind{
 	},
 	config: v1.Config{
 		User:         fmt.Sprintf("%d:%[1]d", imageUser),
-		Env:          []string{"IN_VARVE_IMAGE=1"}, // See cmd/varve/image.go.
+		Env:          []string{"IN_VARVE_IMAGE=1"}, // See server/config/image.go.
 		Entrypoint:   []string{"/varve"},
-		Cmd:          []string{"serve", "--storage.path=/data", "--http.listen=:7480"},
+		Cmd:          []string{"serve"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"7480/tcp": {}},
 	},

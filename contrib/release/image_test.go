@@ -56,9 +56,9 @@ func TestImageServesFromItsLayers(t *testing.T) {
 	jail := &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: imageUser, Gid: imageUser}}
 	if os.Geteuid() != 0 {
 		t.Log("only root can run the image in a chroot as its user")
-		jail, line = nil, below(root, line)
+		jail, line = nil, append(below(root, line), "--storage.path="+root+"/data")
 	}
-	n := start(t, jail, line...)
+	n := startWith(t, jail, config.Env, line)
 	n.writeSample()
 	n.wantSample()
 	health := append(below(root, config.Healthcheck.Test[1:]), n.flag)
@@ -84,7 +84,7 @@ func TestImageTakesFlagsAndExplainsAnotherUser(t *testing.T) {
 	stranger.SysProcAttr = jail(1000)
 	out, err := stranger.CombinedOutput()
 	wantAll(t, fmt.Sprint(err, string(out)), "exit status 1",
-		"/data belongs to user 65532, and Varve runs as user 1000", `chown -R 1000:1000 "/data"`)
+		"/data belongs to user 65532, and Varve runs as user 1000", "chown -R 1000:1000 /data")
 
 	environment := append(config.Env, "VARVE_BACKUP_TO=/backups", "VARVE_VERSION=1")
 	n := startWith(t, jail(imageUser), environment, append(config.Entrypoint, "--retention.time=1y"))
@@ -95,6 +95,14 @@ func TestImageTakesFlagsAndExplainsAnotherUser(t *testing.T) {
 			t.Errorf("%s is empty: %v", folder, err)
 		}
 	}
+	n.stop()
+
+	elsewhere := exec.CommandContext(t.Context(), config.Entrypoint[0], "--http.listen="+freeAddress(t))
+	elsewhere.Dir = "/"
+	elsewhere.Env = append(config.Env, "VARVE_STORAGE_PATH=/tmp/new")
+	elsewhere.SysProcAttr = jail(imageUser)
+	out, err = elsewhere.CombinedOutput()
+	wantAll(t, fmt.Sprint(err, string(out)), "exit status 2", "/tmp/new, which has no data, but /data has")
 }
 
 // TestPrometheusImageTakesTheOperatorsArguments also loads the PrometheusRule, as the operator writes it into a file.

@@ -2,13 +2,12 @@ package config
 
 import "path/filepath"
 
-// Overruled is a value of a setting that a stronger source replaces with another one.
+// Overruled is a value of a setting that a stronger source replaces with another one. It has no values,
+// since they may be secret.
 type Overruled struct {
 	Setting string
 	// Ignored is a variable or a place in the file. By is a flag or a variable.
 	Ignored, By string
-	// Folder is the ignored value of storage.path. Values of other settings are left out, since they may be secret.
-	Folder string
 }
 
 const pathSetting = "storage.path"
@@ -43,8 +42,7 @@ func (c *Config) noteOverruled(flags, env map[string]string, file map[string]loc
 			o := Overruled{Setting: s.Name, Ignored: sources[i].where, By: sources[0].where}
 			same := s.value.Set(sources[i].text) == nil && s.value.String() == inForce[s.Name] // 24h is 1d.
 			if s.Name == pathSetting {
-				o.Folder = sources[i].text
-				same = samePath(o.Folder, c.Storage.Path)
+				same = samePath(sources[i].text, c.Storage.Path)
 			}
 			if !same {
 				all = append(all, o)

@@ -13,7 +13,7 @@ import (
 	"github.com/varve-db/varve/server/config"
 )
 
-const manual = "See docs/operating/NODE-FAILURES.md#where-the-data-is-stored"
+const manual = "See docs/reference/BEHAVIOUR.md#ephemeral-storage"
 
 // Watch tells the log and the status about a node's folders.
 type Watch struct {
@@ -45,7 +45,7 @@ func (w *Watch) Follow(c config.Config) {
 	if c.Storage.ReadOnly { // Such a node works in a temporary mirror.
 		return
 	}
-	found := slices.Concat(overruledFolders(c), w.ending("disk", "data", c.Storage.Path), w.ending("backup", "backup", c.Backup.To))
+	found := slices.Concat(w.ending("disk", "data", c.Storage.Path), w.ending("backup", "backup", c.Backup.To))
 	found = append(found, w.ending("archive", "archive", c.Archive.To)...)
 	for _, f := range found {
 		if !slices.ContainsFunc(w.found, func(told health.Finding) bool { return told.Text == f.Text }) {
@@ -60,21 +60,6 @@ func (w *Watch) Findings(context.Context) []health.Finding {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.found)
-}
-
-func overruledFolders(c config.Config) (found []health.Finding) {
-	for _, o := range c.Overruled() {
-		if o.Folder == "" {
-			continue
-		}
-		found = append(found, health.Finding{
-			Part: "disk", Kind: "folder-overruled", Severity: health.Warning, Link: "#/storage",
-			Text: fmt.Sprintf("The data is in %s, and not in %s: %s overrides %s.", c.Storage.Path, o.Folder, o.By, o.Ignored),
-			Advice: fmt.Sprintf("Keep %s on persistent storage, and remove the ignored setting. Or stop Varve, move the data, and change %s. %s",
-				c.Storage.Path, o.By, manual),
-		})
-	}
-	return found
 }
 
 // ending tells of a folder that does not last. The part keeps its state, since trials use such folders on purpose.

@@ -3,7 +3,6 @@
 package folders
 
 import (
-	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -58,10 +57,6 @@ func TestOverruledSettings(t *testing.T) {
 	w.Follow(c)
 	if text := log.String(); strings.Count(text, "is overruled") != 2 || !strings.Contains(text, "varve.yml:2") || strings.Contains(text, "secret") {
 		t.Errorf("the log: %s", text)
-	}
-	const want = "The data is in /data, and not in /mine: --storage.path overrides VARVE_STORAGE_PATH."
-	if found := w.Findings(t.Context()); len(found) != 1 || found[0].Severity != health.Warning || !strings.Contains(fmt.Sprint(found), want) {
-		t.Errorf("%+v", found)
 	}
 }
 
