@@ -116,6 +116,29 @@ func TestBrowserEditsOnlyWhatItHasShown(t *testing.T) {
 	large.edit(204, "delete", "etag", large.ETag)
 }
 
+func TestBrowserDeletesAnyway(t *testing.T) {
+	n := startFull(t, t.TempDir(), withBrowsing)
+	anyway := func(b browsed, code int, fields string) {
+		t.Helper()
+		n.do("POST", b.path, `{"anyway":true,`+fields+`}`).want(t, b.path+" "+fields, code, "")
+	}
+	for _, route := range []string{"/kv/browse/d", "/kv/browse/redis:0", "/kv/etcd"} {
+		key := n.browse(route, "hits")
+		key.edit(204, "create", "value64", "1")
+		seen := key.shown("")
+		key.edit(204, "set", "etag", seen.ETag, "value64", "2")
+		anyway(key, 400, fmt.Sprintf(`"op":"set","etag":%q`, seen.ETag))
+		anyway(key, 204, fmt.Sprintf(`"op":"delete","etag":%q`, seen.ETag))
+		n.get(key.path).want(t, "a deleted key", 404, "")
+	}
+	client := n.redis()
+	client.want("HSET hash 0 changed", "")
+	client.want("RPUSH list changed", "")
+	for kind, code := range map[string]int{"hash": 204, "list": 412} {
+		anyway(n.browse("/kv/browse/redis:0", kind), code, fmt.Sprintf(`"op":"delete_element","type":%q,"name64":"MA==","old64":"MA=="`, kind))
+	}
+}
+
 func TestBrowserPagesAndEditsCollections(t *testing.T) {
 	n := startFull(t, t.TempDir(), withRedis)
 	client := n.redis()

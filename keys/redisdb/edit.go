@@ -45,6 +45,8 @@ type Edit struct {
 	Name, Value, Old []byte
 	// Lifetime is in milliseconds, for Create and Expire. 0 is for ever.
 	Lifetime int64
+	// Anyway deletes a key or an element whatever its value is by now. An element of a list has only its value to be known by.
+	Anyway bool
 }
 
 // Edit changes a key, which keeps its expiry unless that is the change. It follows Admit. It creates no strings.
@@ -66,7 +68,7 @@ func (db *DB) Edit(key []byte, change Edit) error {
 		return ErrChanged
 	}
 	switch {
-	case !e.exists() || db.tag(&e) != change.Tag:
+	case !e.exists() || !change.Anyway && db.tag(&e) != change.Tag:
 		return ErrChanged
 	case change.Op == Delete:
 		return db.run(key, "del")
@@ -83,12 +85,13 @@ func (db *DB) Edit(key []byte, change Edit) error {
 func (c *collection) edit(key []byte, change Edit) error {
 	db := c.db
 	value, found := c.shown(change.Name)
+	expected := bytes.Equal(value, change.Old) || change.Anyway && c.kind != effect.List
 	switch {
 	case change.Op == AddElement && found && c.kind != effect.List && c.kind != effect.Stream:
 		return ErrExists
 	case change.Op == AddElement:
 		return db.writeElement(key, change)
-	case !found || !bytes.Equal(value, change.Old):
+	case !found || !expected:
 		return ErrChanged
 	case change.Op == SetElement && c.kind == effect.List:
 		return db.run(key, "lset", change.Name, change.Value)

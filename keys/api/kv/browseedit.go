@@ -28,6 +28,7 @@ type editRequest struct {
 	Old         []byte     `json:"old64"`
 	TTL         string     `json:"ttl"`
 	ContentType string     `json:"content_type"`
+	Anyway      bool       `json:"anyway"`
 
 	lifetime time.Duration // as in a record.Operation
 }
@@ -61,6 +62,8 @@ func (h *Handler) readEdit(ctx *fasthttp.RequestCtx) (e editRequest, err error) 
 		return e, api.BadRequest("expire needs a ttl, and of the others only create has one")
 	case e.ContentType != "" && (e.Op != redisdb.Create || e.Type != stringType):
 		return e, api.BadRequest("only a new string has a content_type")
+	case e.Anyway && e.Op != redisdb.Delete && e.Op != redisdb.DeleteElement:
+		return e, api.BadRequest("only delete and delete_element have anyway")
 	case e.TTL != "":
 		e.lifetime, err = parseTTL(e.TTL)
 	}
@@ -70,7 +73,7 @@ func (h *Handler) readEdit(ctx *fasthttp.RequestCtx) (e editRequest, err error) 
 // check refuses an edit of a whole key that is not as it was shown. After an error of reading it, one is nil.
 func (e *editRequest) check(one *shownKey, err error) error {
 	switch {
-	case errors.Is(err, errNoKey), err == nil && one.ETag != e.ETag:
+	case errors.Is(err, errNoKey), err == nil && one.ETag != e.ETag && !e.Anyway:
 		return redisdb.ErrChanged
 	case err == nil && one.Refusals[e.Op] != "":
 		return api.Refuse(fasthttp.StatusConflict, "conflict", "%s", one.Refusals[e.Op])
@@ -108,6 +111,7 @@ func (b *Browser) edit(ctx *fasthttp.RequestCtx, t target) error {
 	defer end()
 	return b.structures.Edit(writing, t.space.Name(), t.key, redisdb.Edit{
 		Op: e.Op, Tag: e.ETag, Type: e.Type, Name: e.Name, Value: e.Value, Old: e.Old, Lifetime: max(e.lifetime, 0).Milliseconds(),
+		Anyway: e.Anyway,
 	})
 }
 
@@ -128,7 +132,9 @@ func (b *Browser) createString(t target, e editRequest) error {
 // time that the write waits for its turn.
 func (b *Browser) rewrite(t target, e editRequest, r record.Record) error {
 	o := &record.Operation{Action: record.Put, Space: t.space, Key: t.key, Value: e.Value, ContentType: r.ContentType}
-	o.If.Match = record.Tags{Set: true, List: []string{r.Tag()}}
+	if !e.Anyway {
+		o.If.Match = record.Tags{Set: true, List: []string{r.Tag()}}
+	}
 	switch {
 	case e.Op == redisdb.Delete:
 		o.Action = record.Delete
