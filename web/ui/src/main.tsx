@@ -5,25 +5,31 @@ import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import 'uplot/dist/uPlot.min.css'
 import './frame/style.css'
 import './frame/menu.css'
-import { useRestricted } from './shared/access'
+import { forbids, useAccess, useRestricted } from './shared/access'
+import { get } from './shared/api'
+import { Caller, SignIn, useSignedOut } from './frame/caller'
 import { DemoBanner } from './frame/demo'
 import { linkTo, Menu } from './frame/menu'
 import { front, openToRestricted, pages, useRoute, type PageView } from './frame/pages'
 import { followPrometheusLink } from './frame/prometheus'
+import { Card } from './shared/parts'
 import { Closed, SeesOnly } from './shared/restricted'
 import type { Route } from './shared/route'
 import { useTheme, useUTC, type Theme } from './shared/store'
 import './shared/operate.css' // Most pages use it, and their own sheets have to come after it.
 
 // Content draws the page of a route when its code has come, and when the caller is known to be allowed.
-function Content({ route, allowed }: { route: Route; allowed: boolean }) {
+function Content({ route, allowed, signedOut }: { route: Route; allowed: boolean; signedOut: boolean }) {
   const loading = useMemo(() => pages[route.page].load(), [])
   const [{ View, failed }, setLoaded] = useState<{ View?: PageView; failed?: boolean }>(loading instanceof Promise ? {} : { View: loading })
   useEffect(() => {
-    if (loading instanceof Promise) loading.then((View) => setLoaded({ View }), () => setLoaded({ failed: true }))
+    // A failed import has no status. A request tells whether the login is the reason.
+    const fail = () => setLoaded({ failed: true })
+    if (loading instanceof Promise) loading.then((View) => setLoaded({ View }), () => get('status/access').then(fail, fail))
   }, [])
   if (View && allowed) return <View route={route} />
   if (!failed) return <p class="empty">Loading…</p>
+  if (signedOut) return null
   return (
     <div class="problem" role="alert">
       <b>This page did not load</b>
@@ -38,8 +44,12 @@ function App() {
   // The front page is closed to a restricted caller, who begins at the query page.
   const diverted = !!restricted && asked.page === front
   const route = useMemo((): Route => (diverted ? { ...asked, page: 'query' } : asked), [asked, diverted])
-  const allowed = restricted === null || openToRestricted.includes(route.page)
-  const { title } = pages[route.page]
+  // No page begins before the caller is known, because each request names the tenant.
+  const allowed = restricted === null || (!!restricted && openToRestricted.includes(route.page))
+  const { title, group } = pages[route.page]
+  const access = useAccess()
+  const withoutKeys = group === 'Data' && forbids(access.data, 'keys', 'This page')
+  const signedOut = useSignedOut()
   const [theme, setTheme] = useTheme()
   const [utc, setUTC] = useUTC()
   const [open, setOpen] = useState(false) // the menu of a phone
@@ -68,6 +78,7 @@ function App() {
         <button type="button" class="opener" aria-label={`Menu, at ${title}`} aria-expanded={open} aria-controls="menu"
           onClick={() => setOpen(!open)}>{title}</button>
         <Menu current={route.page} onPick={() => setOpen(false)} />
+        <Caller />
         <select aria-label="Time zone" value={utc ? 'utc' : 'local'} onChange={(e) => setUTC(e.currentTarget.value === 'utc')}>
           <option value="local">local time</option><option value="utc">UTC</option>
         </select>
@@ -77,13 +88,18 @@ function App() {
       </header>
       <main id="content" tabIndex={-1}>
         <h1 class="unseen">{title}</h1>
+        {signedOut && <SignIn />}
         <DemoBanner />
         <SeesOnly />
-        {restricted && !allowed ? <Closed title={title} access={restricted} /> : <Content key={route.page} route={route} allowed={allowed} />}
+        {restricted && !allowed ? <Closed title={title} access={restricted} />
+          : withoutKeys ? <Card title={title}><p class="empty">{withoutKeys}</p></Card>
+          : <Content key={route.page} route={route} allowed={allowed && !access.loading} signedOut={signedOut} />}
       </main>
     </>
   )
 }
 
+// The loader of a page's code takes a style sheet that is in the document for loaded. Without a failed one, it asks again.
+addEventListener('error', (e) => e.target instanceof HTMLLinkElement && e.target.rel === 'stylesheet' && e.target.remove(), true)
 followPrometheusLink()
 render(<App />, document.getElementById('app')!)

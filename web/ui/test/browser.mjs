@@ -34,6 +34,7 @@ import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
 import { kubernetes } from './browser/kubernetes.mjs'
 import { links } from './browser/links.mjs'
+import { logins } from './browser/logins.mjs'
 import { manual } from './browser/manual.mjs'
 import { archive } from './browser/archive.mjs'
 import { omitted } from './browser/omitted.mjs'
@@ -71,6 +72,7 @@ const parts = {
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),
+  logins: withBinary(logins),
 }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {

@@ -178,7 +178,7 @@ function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Aler
         {isLink(alert.source ?? '') && <a class="button" href={alert.source} title={visible(alert.source!)} target="_blank" rel="noopener noreferrer">Source</a>}
         {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} aria-expanded={silencing} onClick={() => setSilencing(!silencing)}>Silence</button>}
         {managers?.outside[0] && !dropped && !rule.received && <a class="button" href={silenceLink(managers.outside[0], sent)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}
-        {context.mayWrite && <Retire host={silentHostOf(alert.labels, silent)} />}
+        <Retire host={silentHostOf(alert.labels, silent)} />
       </div>
       {silencing && <SilenceForm from={sent} alerts={context.alerts} onChanged={context.onChanged} onClose={() => { setSilencing(false); opener.current?.focus() }} />}
     </div>

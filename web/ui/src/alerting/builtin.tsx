@@ -1,14 +1,14 @@
 // The built-in alerts that are turned off. They do not run, so the list of rules lacks them.
 
 import { useState } from 'preact/hooks'
-import { useAccess } from '../shared/access'
+import { forbids, useAccess } from '../shared/access'
 import { visible } from '../shared/format'
 import { Problem, useData } from '../shared/parts'
 import { isBuiltIn, replacesBuiltIn, type Group } from '../shared/rules'
 import { listTurnedOff, turnOn } from './ruler'
 
 export function TurnedOff({ groups, onChanged }: { groups: Group[]; onChanged(): void }) {
-  const { data: access } = useAccess()
+  const refusal = forbids(useAccess().data, 'write', 'Restoring it')
   const [failure, setFailure] = useState<Error>()
   const running = groups.filter((g) => isBuiltIn(g) || replacesBuiltIn(g)).flatMap((g) => g.rules.map((r) => r.name))
   const { data = [], error, again } = useData(running.join() || undefined, listTurnedOff)
@@ -22,7 +22,7 @@ export function TurnedOff({ groups, onChanged }: { groups: Group[]; onChanged():
       {data.map(({ namespace, alert }) => (
         <p key={namespace + alert} class="note">
           The built-in alert <b>{visible(alert)}</b> is turned off.{' '}
-          {access?.scopes.includes('write') && <button type="button" aria-label={`Restore ${alert}`} onClick={() => void restore(namespace, alert)}>Restore</button>}
+          {refusal || <button type="button" aria-label={`Restore ${alert}`} onClick={() => void restore(namespace, alert)}>Restore</button>}
         </p>
       ))}
       <Problem error={failure ?? error} />

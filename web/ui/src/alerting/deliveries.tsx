@@ -1,6 +1,7 @@
 // Whether notifications arrive: for one alert, and for each receiver and external Alertmanager.
 
 import { useState } from 'preact/hooks'
+import { forbids } from '../shared/access'
 import { send, type Access } from '../shared/api'
 import { visible } from '../shared/format'
 import { Card, Problem } from '../shared/parts'
@@ -37,7 +38,9 @@ export function Receivers({ deliveries, access }: { deliveries: Deliveries; acce
   const [shown, more] = useFirst(deliveries.receivers.toSorted((a, b) => failing(b) - failing(a)), 5, 'receivers')
   const mayTest = !!access?.wholeNode && access.scopes.includes('admin')
   if (shown.length + deliveries.alertmanagers.length === 0) return null
-  const why = access && !mayTest && shown.length > 0 && <span class="note">A test needs the scope admin and the tenant anonymous.</span>
+  const why = access && !mayTest && shown.length > 0 && (
+    <span class="note">{access.protected ? forbids(access, 'admin', 'A test') : 'A test needs the scope admin and the tenant anonymous.'}</span>
+  )
   return (
     <Card title="Receivers" aside={why}>
       {shown.map((r) => <Testable key={r.name} receiver={r} mayTest={mayTest} />)}

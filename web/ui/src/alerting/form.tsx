@@ -16,7 +16,7 @@ import { draftOf, obstacle, ruleOf, type Draft } from './draft'
 import { replacesBuiltIn, seriesLabels } from '../shared/rules'
 import { replay, type Firing, type Trial } from './replay'
 import { dialectOf, newRule, openRule, type Opened, type WrittenRule } from './ruler'
-import { Saving, type Outcomes } from './saving'
+import { Saving, useReadOnly, type Outcomes } from './saving'
 import { inUnit, onAxis, plainNumber, suggestSummary, thresholdPromQL } from './units'
 
 interface Props extends Outcomes {
@@ -65,6 +65,7 @@ function readings(parameters: URLSearchParams, expr: string) {
 }
 
 function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { first: Opened; dialect: Dialect }) {
+  const readOnly = useReadOnly(first)
   const original = first.group.rules[first.index]
   const variables = parseVariables(parameters.get('variables')) ?? []
   const [widened, setWidened] = useState<string[]>([])
@@ -111,6 +112,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   })
   return (
     <Card title={original.alert ? `Adjust ${original.alert}` : 'Create an alert'} class="alert-form">
+      <Warnings all={readOnly ? [readOnly] : []} />
       <textarea aria-label="Expression" spellcheck={false} rows={3} value={rule.expr} onInput={(e) => edit(e.currentTarget.value)} />
       {typed.expr === undefined && variables.filter((v) => covered.uses.has(v.name)).map((v) => (
         <Covers key={v.name} variable={v} use={covered.uses.get(v.name)!} widened={widened.includes(v.name)} narrowing={narrowing}

@@ -1,6 +1,7 @@
 // The button that retires the host of an alert, if its agent has stopped sending.
 
 import { useState } from 'preact/hooks'
+import { forbids, useAccess } from '../shared/access'
 import { queryInstant, send, type Labels } from '../shared/api'
 import { series } from '../shared/data'
 import { labelName, quoted } from '../shared/format'
@@ -27,7 +28,9 @@ export function silentHostOf(alert: Labels, silent: Labels[]): string | undefine
 // Retire keeps its note until the alert resolves, although the host stops being silent at once.
 export function Retire({ host }: { host?: string }) {
   const [outcome, setOutcome] = useState<{ data?: unknown; error?: Error }>({})
+  const refusal = forbids(useAccess().data, 'write', 'Retiring the host')
   if (!host && !outcome.data) return null
+  if (refusal) return <span class="note">{refusal}</span>
   const retire = () => void send('POST', `hosts/retire?host=${encodeURIComponent(host ?? '')}`, {}).then(setOutcome, (error) => setOutcome({ error }))
   return (
     <>

@@ -1,7 +1,7 @@
 // The buttons of the form for alerts, and what came of them.
 
 import { useRef, useState } from 'preact/hooks'
-import { useAccess } from '../shared/access'
+import { forbids, useAccess } from '../shared/access'
 import { visible } from '../shared/format'
 import { Problem } from '../shared/parts'
 import { replacesBuiltIn } from '../shared/rules'
@@ -14,8 +14,13 @@ export interface Outcomes {
 
 const resolves = 'If it fires now, its receivers get "resolved", although the problem may go on.'
 
+// useReadOnly says why a rule cannot be saved; it is empty if it can.
+export function useReadOnly(opened: Opened): string {
+  const refusal = forbids(useAccess().data, 'write', 'Saving')
+  return opened.readOnly ?? refusal
+}
+
 export function Saving({ first, rule, ready, onSaved, onRemoved }: { first: Opened; rule: WrittenRule; ready: boolean } & Outcomes) {
-  const { data: access } = useAccess()
   const opened = useRef(first)
   const busy = useRef(false)
   const [last, setLast] = useState<{ yaml: string; text?: string; error?: Error; copying?: boolean }>()
@@ -23,7 +28,7 @@ export function Saving({ first, rule, ready, onSaved, onRemoved }: { first: Open
   const savedName = opened.current.group.rules[first.index].alert
   const yaml = ruleYAML(rule)
   const outcome = last?.yaml === yaml ? last : undefined
-  const readOnly = first.readOnly ?? (access && !access.scopes.includes('write') ? `Saving needs the scope write, which ${access.user} does not have.` : '')
+  const readOnly = useReadOnly(first)
   const attempt = async (change: () => Promise<void>) => {
     if (busy.current) return
     busy.current = true
@@ -55,7 +60,7 @@ export function Saving({ first, rule, ready, onSaved, onRemoved }: { first: Open
           ? removal('Restore', `Discard the changes to ${savedName}, and restore the built-in rule?`, deleteRule)
           : removal('Delete', `Delete the alert ${savedName}? ${resolves}`, deleteRule))}
         <a href="#/alerts">All alerts</a>
-        <span class="note">{rule.alert === '' && 'The alert needs a name. '}{visible(readOnly)}</span>
+        <span class="note">{rule.alert === '' && 'The alert needs a name.'}</span>
       </div>
       <p role="status">{visible(outcome?.text ?? '')}</p>
       <Problem error={outcome?.error} />

@@ -1,5 +1,6 @@
 // Views that are saved on the server: their API, and how they relate to the state of the Query page.
 
+import { forbids } from '../shared/access'
 import { get, send, type Access, type Labels } from '../shared/api'
 import { formatRoute, newPanel, type QueryState } from '../shared/route'
 import { formatDuration } from '../shared/time'
@@ -28,8 +29,7 @@ export const putView = (name: string, content: Content & { name?: string }, vers
 export const nameFault = (name: string) => (/[/\\]|^\.\.?$/.test(name) ? 'A name may not be . or .., or have a / or \\.' : '')
 
 // mayNotSave says why somebody may not change views; it is empty if they may.
-export const mayNotSave = (a?: Access) =>
-  (!a || a.scopes.includes('write') ? '' : `Changing dashboards needs the scope write, which ${a.user} does not have.`)
+export const mayNotSave = (a?: Access) => forbids(a, 'write', 'Changing dashboards')
 
 export const viewLink = (name: string) => formatRoute('views', new URLSearchParams({ name }))
 export const nodeViewLink = formatRoute('views', new URLSearchParams({ builtin: 'node' }))

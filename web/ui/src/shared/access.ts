@@ -1,13 +1,31 @@
 // Who asks, and what they may: pages ask only for what is answered, since each refusal is
 // logged as somebody's attempt.
 
-import { get, type Access, type Reply } from './api'
+import { get, setTenant, type Access, type Reply } from './api'
+import { visible } from './format'
 import { useData } from './parts'
+import { current, save } from './store'
 
 let asked: Promise<Reply<Access>> | undefined
 
+// identify asks first without a tenant, since the one that the browser remembers may be another user's.
+async function identify(): Promise<Reply<Access>> {
+  const first = await get<Access>('status/access')
+  const { tenant, tenants = [] } = first.data
+  if (tenants.length < 2) return first
+  const chosen = tenants.find((name) => name === current('tenant', '')) ?? tenant
+  setTenant(chosen)
+  return chosen === tenant ? first : get<Access>('status/access')
+}
+
+// chooseTenant reloads the page, so that nothing of the former tenant stays in it.
+export function chooseTenant(name: string) {
+  save('tenant', name)
+  location.reload()
+}
+
 function ask(): Promise<Reply<Access>> {
-  asked ??= get<Access>('status/access').catch((e) => {
+  asked ??= identify().catch((e) => {
     asked = undefined
     throw e
   })
@@ -32,11 +50,15 @@ export const isRestricted = () => ask().then(({ data }) => !!data.restricted, ()
 export const scrapesOf = (a?: Access) =>
   !a || a.wholeNode ? '' : `What this server scrapes belongs to the tenant anonymous. The tenant ${a.tenant} has only what is sent to it.`
 
-// against says why somebody may not change or end anything; it is empty if they may.
-export function against(a: Access): string {
-  if (!a.scopes.includes('admin')) return `This needs the scope admin, which ${a.user} does not have.`
-  return a.adminAPI ? '' : 'The server accepts such requests when it runs with --web.enable-admin-api.'
+// forbids says why somebody may not do what needs a scope and is closed in protected mode. It is empty if they may, or if that is not known.
+export function forbids(a: Access | undefined, scope: 'write' | 'keys' | 'admin', doing: string): string {
+  if (a?.protected) return `${a.protected}.`
+  return !a || a.scopes.includes(scope) ? '' : `${doing} needs the scope ${scope}, which ${visible(a.user)} does not have.`
 }
+
+// against says why somebody may not change or end anything; it is empty if they may.
+export const against = (a: Access) =>
+  forbids(a, 'admin', 'This') || (a.adminAPI ? '' : 'The server accepts such requests when it runs with --web.enable-admin-api.')
 
 // ofNode says why something of the whole node is not shown; it is empty if it is.
 export const ofNode = (a: Access, what: string) => (a.wholeNode ? '' : `${what} of the whole node, and not shown to the tenant ${a.tenant}.`)

@@ -64,7 +64,9 @@ export interface Block {
 export interface Access {
   user: string // empty where nobody has to say who they are
   tenant: string
+  tenants?: string[] // those that the caller may name; absent: any
   scopes: string[]
+  protected?: string // why this caller may change no rule or dashboard, and use no keys: the server has no users
   wholeNode: boolean // not only what is of the tenant
   adminAPI: boolean // whether the node takes changes at all
   traceURL?: string // web.trace-url
@@ -202,10 +204,27 @@ const proxyErrors: Record<number, string> = {
   504: 'A proxy stopped waiting for the server. In nginx, raise proxy_read_timeout.',
 }
 
+let tenant: string | undefined
+
+// setTenant names the tenant of all later requests.
+export function setTenant(name: string) {
+  tenant = name
+}
+
+let onLogin: ((refused: boolean) => void) | undefined
+
+// watchLogin has one function told of each response whether it refuses the caller's login.
+export function watchLogin(watcher: (refused: boolean) => void) {
+  onLogin = watcher
+}
+
 // request is fetch for the server's APIs. They send no HTML, so such a response is a proxy's error or login page, even with the status 200.
 export async function request(address: string, options?: RequestInit): Promise<Response> {
-  const response = await fetch(address, options)
+  const sent = new Headers(options?.headers)
+  if (tenant) sent.set('X-Scope-OrgID', tenant)
+  const response = await fetch(address, { ...options, headers: sent })
   const { status, headers } = response
+  if (status === 401 || response.ok) onLogin?.(status === 401)
   if (status === 204 || !headers.get('Content-Type')?.startsWith('text/html')) return response
   const otherwise = `A proxy sent a web page (${status}) in place of the server's response. If it needs a login, reload the page.`
   throw new ApiError(proxyErrors[status] ?? otherwise, status === 404 ? 'not_found' : 'unreadable', status)

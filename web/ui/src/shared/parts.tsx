@@ -39,7 +39,8 @@ const kinds: Record<string, string> = {
   bad_data: 'The request is invalid', execution: 'This cannot be evaluated', canceled: 'The query was cancelled', timeout: 'This took too long',
   unavailable: 'The server is unavailable', not_found: 'Not found', internal: 'The server has failed', network: 'No response',
   conflict: 'Nothing was changed',
-  precondition_failed: 'Conflict with another change', forbidden: 'This is not allowed', too_large: 'This is too large',
+  precondition_failed: 'Conflict with another change', unauthorized: 'The login is refused', forbidden: 'This is not allowed',
+  too_large: 'This is too large',
 }
 
 export function Problem({ error }: { error?: Error }) {

@@ -15,7 +15,7 @@ function load<T>(name: string, otherwise: T): T {
 
 const listeners = new Map<string, Set<() => void>>()
 
-function save<T>(name: string, value: T) {
+export function save<T>(name: string, value: T) {
   try {
     localStorage.setItem(prefix + name, JSON.stringify(value))
   } catch {
@@ -27,7 +27,7 @@ function save<T>(name: string, value: T) {
 
 const memory = new Map<string, unknown>()
 
-function current<T>(name: string, otherwise: T): T {
+export function current<T>(name: string, otherwise: T): T {
   if (!memory.has(name)) memory.set(name, load(name, otherwise))
   return memory.get(name) as T
 }

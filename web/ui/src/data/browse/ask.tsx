@@ -32,10 +32,11 @@ interface Question {
   danger?: boolean
   children?: ComponentChildren // fields; without them the dialog begins with the question
   act(): Promise<void>
+  anyway?(): Promise<void> // deletes whatever is stored; it is offered once act has met a changed value
   onClose(done: boolean): void
 }
 
-export function Ask({ title, question, verb, danger, children, act, onClose }: Question) {
+export function Ask({ title, question, verb, danger, children, act, anyway, onClose }: Question) {
   const dialog = useRef<HTMLDialogElement>(null)
   const done = useRef(false)
   const [confirming, setConfirming] = useState(!children)
@@ -47,10 +48,12 @@ export function Ask({ title, question, verb, danger, children, act, onClose }: Q
   useLayoutEffect(() => {
     dialog.current!.querySelector<HTMLElement>(confirming ? '.retreat' : ':is(input, textarea, select):enabled')?.focus()
   }, [confirming, error])
+  const changed = error instanceof ApiError && error.status === 412
+  const forced = changed ? anyway : undefined
   const confirm = async () => {
     setBusy(true)
     try {
-      await act()
+      await (forced ?? act)()
       done.current = true
       dialog.current?.close()
     } catch (e) {
@@ -67,7 +70,7 @@ export function Ask({ title, question, verb, danger, children, act, onClose }: Q
         <h2 id={id}>{title}</h2>
         {children && <fieldset disabled={confirming}>{children}</fieldset>}
         <Problem error={error} />
-        {error instanceof ApiError && error.status === 412 && <p class="note">Cancel to see what is stored.</p>}
+        {changed && <p class="note">Cancel to see what is stored.</p>}
         {confirming ? <>
           <p class="question" role="alert">{question}</p>
           <div class="toolbar" key="confirm">
@@ -75,7 +78,7 @@ export function Ask({ title, question, verb, danger, children, act, onClose }: Q
               {children ? 'Back' : 'Cancel'}
             </button>
             <button type="button" class={danger ? 'danger' : 'primary'} disabled={busy}
-              onClick={(e) => { if (e.detail < 2) void confirm() }}>{verb}</button>
+              onClick={(e) => { if (e.detail < 2) void confirm() }}>{forced ? 'Delete anyway' : verb}</button>
           </div>
         </> : (
           <div class="toolbar" key="edit">

@@ -99,7 +99,10 @@ function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; del
       throw e instanceof ApiError && e.status === 412 ? new ApiError('nothing was written: it has changed since it was read', e.kind, 412) : e
     })
   }
-  if (deletes) return <Ask title="Delete the document" question={`Delete ${which}?`} verb="Delete permanently" danger act={send('DELETE')} onClose={onClose} />
+  if (deletes) {
+    return <Ask title="Delete the document" question={`Delete ${which}?`} verb="Delete permanently" danger act={send('DELETE')}
+      anyway={async () => { await askKV(documentPath(view), { method: 'DELETE' }) }} onClose={onClose} />
+  }
   return (
     <Ask title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} onClose={onClose}>
       <Field label="Document" value={text} set={setText} rows={16} required />

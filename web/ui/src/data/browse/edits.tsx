@@ -49,6 +49,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
   const value = useElement(type, op === 'add_element', op === 'set' ? shown.value64 : element?.value64)
   const [ttl, setTTL] = useState('')
   const send = (edit: () => Omit<Edit, 'op'>) => ({ onClose, act: () => editKey(view.space!, view.key!, { op, ...edit() }) })
+  const anyway = (edit: Omit<Edit, 'op'>) => () => editKey(view.space!, view.key!, { op, ...edit, anyway: true })
   const { one } = elementWords[type]
   const part = `the ${one} “${named(escape(ofBase64(element?.name64)))}” of ${place(view)}`
   const seen = { type, name64: element?.name64, old64: element?.value64 }
@@ -67,7 +68,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       )
     }
     case 'delete':
-      return <Ask title="Delete the key" verb="Delete permanently" danger {...send(() => ({ etag }))}
+      return <Ask title="Delete the key" verb="Delete permanently" danger {...send(() => ({ etag }))} anyway={anyway({ etag })}
         question={`Delete ${place(view)}, a ${kindName(type)} of ${sizeText(type, shown.size)}?${hidden}`} />
     case 'add_element':
       return <Ask title={`Add ${/^e/.test(one) ? 'an' : 'a'} ${one}`} verb="Add" question={`Add this ${one} to ${place(view)}?`}
@@ -77,6 +78,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
         {...send(() => ({ ...seen, value64: value.edit().value64 }))}>{value.fields}</Ask>
     case 'delete_element':
       return <Ask title={`Remove the ${one}`} verb="Remove permanently" danger {...send(() => seen)}
+        anyway={type === 'list' ? undefined : anyway(seen)} // The index may name another element by now.
         question={`Remove ${part}?${shown.size === 1 && type !== 'stream' ? ' This also deletes the key.' : ''}`} />
   }
 }

@@ -21,6 +21,7 @@ export interface Shown {
 export interface Edit {
   op: 'create' | 'set' | 'expire' | 'delete' | 'add_element' | 'set_element' | 'delete_element'
   etag?: string; type?: Kind; name64?: string; value64?: string; old64?: string; ttl?: string; content_type?: string
+  anyway?: boolean
 }
 export interface Size { keys: number; bytes: number; accuracy: 'exact' | 'estimated' | 'at least' }
 

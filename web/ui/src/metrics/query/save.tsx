@@ -20,7 +20,7 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const { run, error, dismiss } = useSaving()
   // A range that was zoomed into would show the past for ever.
   const content = toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' })
-  const fault = refusal || (content.panels.length === 0 ? 'Write an expression first.' : '')
+  const fault = content.panels.length === 0 ? 'Write an expression first.' : ''
 
   const withPanels = (view: SavedView) => {
     const lacking = new Map([...(bindings ?? [])].filter(([variable]) => !view.variables?.some((v) => v.name === variable)))
@@ -39,6 +39,7 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const outcome = target
     ? `The dashboard keeps its panels, range and menus.${content.variables ? ' A variable that it lacks is replaced by its present value.' : ''}`
     : `It opens with the last ${content.from!.slice('now-'.length)}, for all users of this tenant.`
+  if (refusal) return <p class="warning" role="status">{refusal}</p>
   return (
     <form class="card saving" aria-label="Add to a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
       <label>

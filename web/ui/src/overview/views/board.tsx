@@ -112,6 +112,7 @@ export function Board(props: BoardProps) {
         {onArrange && <button type="button" ref={arranger} aria-expanded={arranging} onClick={() => setArranging(!arranging)}>Reorder</button>}
         {edit && <button type="button" disabled={!!(refusal || instead)} title={refusal} aria-expanded={copying} onClick={() => setCopying(!copying)}>{edit}</button>}
       </div>
+      {refusal && <p class="note">{refusal}</p>}
       {copying && <CopyForm title={title} content={toContent({ ...own, variables: state.variables })} onClose={() => setCopying(false)} />}
       <div class="view-controls" ref={controls}>
         {times.toolbar(null, (fixed) => address({ ...fixed, variables: pinned }))}

@@ -140,11 +140,13 @@ function Notice({ change, error, onUndo, onDismiss }: { change?: Report; error?:
 
 // Unsaved shows the editor for the first panel of a new dashboard. After the save, it goes to the page of the stored dashboard.
 export function Unsaved({ route }: { route: Route }) {
-  const code = useEditor(true)
+  const refusal = mayNotSave(useAccess().data)
+  const code = useEditor(!refusal)
   const [variables, setVariables] = useState<Variable[]>([])
   const own = useMemo(() => toState({ variables, panels: [] }), [JSON.stringify(variables)])
   const onSaved = (view: SavedView, index?: number) => location.replace(withEdit(route, index === undefined ? 'new' : undefined, view.name))
   const editor = (shared: Shared) =>
     (code.data ? <code.data.NewDashboard shared={shared} cancelLink="#/views" onVariables={setVariables} onSaved={onSaved} /> : <Problem error={code.error} />)
+  if (refusal) return <ViewList /> // It says why.
   return <Board title="New dashboard" own={own} route={route} editor={editor} />
 }

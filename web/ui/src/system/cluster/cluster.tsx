@@ -18,6 +18,7 @@ import { LayoutsCard, Planner } from './plans'
 import { Moves, Replacements, Shards, Spares } from './shards'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
+import { shellWord } from '../../shared/shell'
 
 export function ClusterPage() {
   const { data: access, error: refused } = useAccess()
@@ -139,7 +140,7 @@ function ToDo({ wrong, name, refused }: { wrong: Trouble; name: string; refused:
     ] : [
       <>Start it again. It catches up by itself, however long it was down.</>,
       <>If its disk or machine is lost, start a new node with the same settings, the name {node} and an empty data directory. It copies the data and replaces the old node.</>,
-      <>If it will not come back, remove it from the cluster: <code>varve cluster remove {node}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
+      <>If it will not come back, remove it from the cluster: <code>varve cluster remove {shellWord(name)}</code>. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-is-down" /> has more.</>,
     ],
     silent: [<>Wait for half a minute: then it is back, or down.</>],
     unreachable: [<>Check TCP port 7481 and the MTU between the nodes, and stop no other node. <Manual to="docs/operating/CLUSTER-FAILURES.md#a-node-does-not-serve" /> has more.</>],

@@ -6,6 +6,7 @@ import { Listing, State } from '../../shared/listing'
 import { quorums } from './nodes'
 import { Card } from '../../shared/parts'
 import type { When } from '../../shared/time'
+import { shellWord } from '../../shared/shell'
 
 type Peer = CopyNode['peers'][number]
 
@@ -48,7 +49,7 @@ export function CopiesCard({ k, when }: { k: Copies; when: When }) {
       {k.state === 'no policy' ? <p class="note">These copies have the id <code>{k.id}</code>.</p> : <p class="note">
         N = {applied.n}, W = {applied.w}, R = {applied.r}{applied.n < k.copies && `, until there are nodes for the declared ${k.copies}, ${k.w} and ${k.r}`}.
         Hints are changes that another node has yet to fetch. Read repairs are counted since a node started.
-        The nodes compare their copies daily, and on <code>varve kv repair {visible(k.keyspace)}</code>.
+        The nodes compare their copies daily, and on <code>varve kv repair {shellWord(k.keyspace)}</code>.
       </p>}
     </Card>
   )

@@ -2,6 +2,7 @@
 
 import type { ClusterNode, ClusterStatus, Copies, Placed, Shard } from '../../shared/api'
 import { count, formatNumber, visible } from '../../shared/format'
+import { shellWord } from '../../shared/shell'
 import type { Remark } from '../storage/health'
 
 // Trail is how far the logs were at which time, the oldest first. It tells entries as time.
@@ -141,7 +142,7 @@ export function judgeCopies(all: Copies[] = [], when: (time: string) => string):
   const names = (some: Copies[]) => list([...new Set(some.map((k) => k.keyspace))])
   const reasons = [
     ...lost.map((k) => `${visible(k.keyspace)} has lost copies, and may lack writes from before ${when(k.nodes.find((n) => n.lost)!.lost!)}. `
-      + `Import its keys, and run varve cluster accept-loss keyspace/${visible(k.keyspace)}.`),
+      + `Import its keys, and run varve cluster accept-loss ${shellWord(`keyspace/${k.keyspace}`)}.`),
     ...unnamed.map((k) => `Requests do not see the keys of ${visible(k.keyspace)} on ${list(k.nodes.map((n) => n.node))}. `
       + `Declare it again, or drop them with DELETE /kv/repair/${visible(k.keyspace)}.`),
   ]

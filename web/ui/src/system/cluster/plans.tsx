@@ -1,6 +1,7 @@
 // The parts of the cluster page about layouts, and about the plan for another size.
 
 import { useState } from 'preact/hooks'
+import { forbids, useAccess } from '../../shared/access'
 import { get, type Layout, type Layouts, type Plan, type Sharding } from '../../shared/api'
 import { lasting } from '../../shared/duration'
 import { about, count, counted, visible } from '../../shared/format'
@@ -40,6 +41,8 @@ export function Planner({ sharding }: { sharding: Sharding }) {
   const [typed, setTyped] = useState(String(members + Math.max(sharding.spares.length, 3)))
   const [nodes, setNodes] = useState<string>()
   const { data, error, again } = useData(nodes, (signal) => get<Plan>('admin/cluster/plan', { nodes }, signal))
+  const refusal = forbids(useAccess().data, 'admin', 'A plan')
+  if (refusal) return <Card title="Plan another size"><p class="empty">{refusal}</p></Card>
   return (
     <Card title="Plan another size">
       <form class="toolbar" onSubmit={(e) => { e.preventDefault(); setNodes(typed); again() }}>
