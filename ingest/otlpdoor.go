@@ -13,8 +13,10 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/otlp"
+	"github.com/varve-db/varve/ingest/timeunit"
 	"github.com/varve-db/varve/internal/inflate"
 	"github.com/varve-db/varve/internal/intake"
+	"github.com/varve-db/varve/series"
 )
 
 const jsonType = "application/json"
@@ -28,12 +30,18 @@ const (
 	codeUnauthenticated   = 16
 )
 
+// errRelayed means that a request has deltas, and gets the response of the node that adds them up.
+var errRelayed = errors.New("another node serves the request")
+
 // OTLP serves metrics of OpenTelemetry over HTTP, in protobuf or JSON.
 func (h *Handler) OTLP(ctx *fasthttp.RequestCtx) {
 	a := &account{}
 	asJSON, err := otlpType(ctx)
 	if err == nil {
 		err = h.storeOTLP(ctx, asJSON, a)
+	}
+	if errors.Is(err, errRelayed) {
+		return
 	}
 	status, words := h.verdict(ctx, a, err)
 	if err != nil {
@@ -95,10 +103,30 @@ func (h *Handler) storeOTLP(ctx *fasthttp.RequestCtx, asJSON bool, a *account) e
 	if err := h.fillOTLP(ctx, w, asJSON, a); err != nil {
 		return err
 	}
+	if err := h.storeAdded(ctx, w); err != nil {
+		return err
+	}
 	w.batch.Patience = h.arrivals.patienceOf(ctx)
 	err := h.store(ctx, w, a, time.Nanosecond)
+	if err == nil {
+		w.otlp.Stored()
+	}
 	a.points = w.otlp.Rejected(a.byStorage)
 	a.warning = joinClauses(a.mixture, w.otlp.Warning())
+	return err
+}
+
+// storeAdded stores the zeros and sums that precede the request's samples. The sender has not sent them, so its
+// response does not count them. What refuses them also refuses the samples that follow.
+func (h *Handler) storeAdded(ctx *fasthttp.RequestCtx, w *worker) error {
+	added := w.otlp.Added()
+	timeunit.Refuse(added, time.Nanosecond, new(series.Refusals))
+	if len(added.Rows) == 0 {
+		return nil
+	}
+	w.claim.offerWait(ctx)
+	added.Source = SourceOf(ctx)
+	_, err := h.appender.Append(ctx, h.options.Tenant(ctx), added)
 	return err
 }
 
@@ -120,12 +148,9 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *
 	if err != nil {
 		return err
 	}
-	return h.decodeWhole(ctx, w, sent, func(plain []byte) error {
+	err = h.decodeWhole(ctx, w, sent, func(plain []byte) error {
 		if asJSON && !utf8.Valid(plain) { // the decoder would store other letters
 			return bad("the JSON is not in UTF-8")
-		}
-		if h.options.OTLP.Deltas != nil { // which are kept by tenant; else one is made by what is stored
-			w.otlp.Tenant = h.options.Tenant(ctx)
 		}
 		w.otlp.SetUserAgent(ctx.UserAgent())
 		w.otlp.Watch(h.writers(), h.TenantName(ctx), h.mixtureFinder(ctx, a))
@@ -138,18 +163,38 @@ func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *
 		if err := decode(&w.batch, plain); err != nil {
 			return undecodable(err, otlp.ErrTooLarge)
 		}
-		w.claim.await = func() error { // a second decoding would find its own deltas added already
-			_, err := h.large.pass(ctx, 1)
-			return err
-		}
-		if err := w.otlp.SettleDeltas(ctx); errors.Is(err, otlp.ErrSumsUnread) {
-			return fmt.Errorf("%w: %w", ErrOverloaded, err)
-		} else if err != nil {
-			return undecodable(err, otlp.ErrTooLarge)
-		}
-		h.decodedInto(w, &w.otlp.Allowance)
-		return nil
+		return h.settleOTLP(ctx, w)
 	})
+	if errors.Is(err, errRelayed) {
+		// The body stays charged while the request waits for the other node. Its batch must hold up no flush.
+		w.batch.Reset()
+		w.claim.leave()
+		ctx.Request.SetBodyRaw(*raw)
+		defer ctx.Request.ResetBody()
+		h.options.RelayDeltas(ctx, h.OTLP)
+	}
+	return err
+}
+
+// settleOTLP completes the batch of a decoded request.
+func (h *Handler) settleOTLP(ctx *fasthttp.RequestCtx, w *worker) error {
+	if w.otlp.HasDeltas() && !h.options.AddsDeltas() {
+		return errRelayed
+	}
+	if w.otlp.MayRead() { // Asking for the tenant creates it, which a request without samples must not do.
+		w.otlp.Tenant = h.options.Tenant(ctx)
+	}
+	w.claim.await = func() error { // a second decoding would find its own deltas added already
+		_, err := h.large.pass(ctx, 1)
+		return err
+	}
+	if err := w.otlp.Settle(ctx); errors.Is(err, otlp.ErrSumsUnread) {
+		return fmt.Errorf("%w: %w", ErrOverloaded, err)
+	} else if err != nil {
+		return undecodable(err, otlp.ErrTooLarge)
+	}
+	h.decodedInto(w, &w.otlp.Allowance)
+	return nil
 }
 
 // readOTLP reads the body as it is sent into buf. It returns the bytes that it holds of the gate

@@ -286,7 +286,6 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 			e.metrics.ran(done.Samples, budget, err)
 			if err == nil {
 				e.explainZeros(ctx, from, r, result)
-				e.explainWriters(ctx, from, r, result)
 			}
 			return result, atPhase(err, "expression evaluation")
 		}

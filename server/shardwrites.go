@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/valyala/fasthttp"
 
@@ -83,9 +82,7 @@ func writeRoutes(b *base, h *ingest.Handler, router *route.Router) []api.Route {
 	}
 	router.Serve(b.common.Shards().Server, h)
 	for i, r := range routes {
-		// One node has to see all deltas of a series.
-		routes[i].AtShard1 = b.config.OTLP.AcceptsDeltas() && strings.HasSuffix(r.Path, "/v1/metrics")
-		if r.Runs != api.AtLeader || routes[i].AtShard1 {
+		if r.Runs != api.AtLeader {
 			continue
 		}
 		routes[i].Runs = api.Here

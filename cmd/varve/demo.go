@@ -48,7 +48,6 @@ All data is generated. Ctrl-C stops the demo and deletes %[3]s.
 const (
 	demoSettings = `global: {evaluation_interval: 5s}
 rules: {host-alerts: true, service-alerts: true}
-otlp: {separate-resources: true}
 self-scrape: {interval: 5s}
 log: {level: warn}
 `

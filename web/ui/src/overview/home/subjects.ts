@@ -6,7 +6,7 @@ import { servedMatchers } from '../../shared/applications'
 import { seriesName, type Unit } from '../../shared/format'
 import { encodeQuery, formatRoute, newPanel } from '../../shared/route'
 import { collectorExpressions, loadMetric } from '../views/collector'
-import { errors, perSecond, requests, served, sourcesAmong, sumBy, type Measure } from '../views/requests'
+import { errors, perSecond, requests, served, sourcesAmong, sumBy } from '../views/requests'
 
 export interface Subject {
   title: string
@@ -45,20 +45,17 @@ export async function chooseSubjects(has: Inventory): Promise<Subject[]> {
   return chosen.slice(0, 2 * graphsInRow)
 }
 
-const plainRate: Measure = (s) => (s.native ? `histogram_count(rate(${s.name}{${s.only ?? ''}}[5m]))` : `rate(${s.name}_count{${s.only ?? ''}}[5m])`)
-
 // ofRequests reads OpenTelemetry's histograms, and for other jobs the usual counter of Prometheus's clients.
 async function ofRequests(has: Inventory): Promise<Subject[]> {
   const counter = (matcher = '') => `http_requests_total{${matcher}${unread}}`
   const [histograms, counters] = await Promise.all([has.count(`{${servedMatchers}, ${unread}}`), has.count(counter())])
-  const sources = histograms > 0 ? sourcesAmong(served, await has.names(`{${servedMatchers}}`)) : []
+  // Native deltas need start timestamps, which cost several times as much.
+  const sources = histograms > 0 ? sourcesAmong(served, await has.names(`{${servedMatchers}}`), histograms <= exactSeriesMax) : []
   const all: string[] = []
   const failed: string[] = []
   if (sources.length > 0) {
-    // The first value of a new series matters to a quiet service, and finding it costs several times as much.
-    const measure = histograms <= exactSeriesMax ? perSecond : plainRate
-    all.push(sumBy('job', requests(measure), sources, { window: '5m' }))
-    failed.push(sumBy('job', errors(measure), sources, { window: '5m' }))
+    all.push(sumBy('job', requests(perSecond), sources, { window: '5m' }))
+    failed.push(sumBy('job', errors(perSecond), sources, { window: '5m' }))
   }
   if (counters > 0) {
     const withStatus = (pattern: string) =>

@@ -5,8 +5,8 @@ import { servedMatchers } from '../../shared/applications'
 import { quoted } from '../../shared/format'
 import { styled, type Content, type SavedPanel, type Style, type Variable } from '../../shared/view'
 import { windowName } from '../../graph/variables'
-import { environmentLabels, errors, errorShare, highestP95, narrowed, outgoing, overflow, perSecond, plainRate, quantileBy, requests } from './requests'
-import { searchFor, served, sourcesAmong, sumBy, total, withNewSeries, withStatus, type Source } from './requests'
+import { environmentLabels, errors, errorShare, highestP95, narrowed, outgoing, overflow, perSecond, quantileBy, requests } from './requests'
+import { searchFor, served, sourcesAmong, sumBy, total, withStatus, type Source } from './requests'
 import { errorRateStyle, overflowNote, overflowStyle, serviceList } from './servicelist'
 
 // Metrics says what the series of a range have. The views read only that, which keeps their queries short.
@@ -35,7 +35,7 @@ export async function findMetrics(job: string | undefined, fromMs: number, toMs:
   // Varve gives native deltas the type unknown.
   const mayBeDeltas = async ({ name }: Source) =>
     !!(await get<Record<string, Metadata[]>>('metadata', { metric: name }, signal)).data[name]?.some((m) => m.type === 'unknown')
-  const histograms = service ? [...sourcesAmong(served, names), ...sourcesAmong(outgoing, calls)] : []
+  const histograms = [...sourcesAmong(served, names), ...sourcesAmong(outgoing, calls)]
   const [environments, ...deltas] = await Promise.all([findEnvironments(), ...histograms.map(mayBeDeltas)])
   return { served: names, outgoing: calls, labels, environments, deltas: deltas.includes(true) }
 }
@@ -43,23 +43,23 @@ export async function findMetrics(job: string | undefined, fromMs: number, toMs:
 const overflows = (metrics: Metrics) => !!metrics.labels?.includes('otel_metric_overflow')
 
 export function allApplications(metrics: Metrics): Content {
-  const sources = sourcesAmong(served, metrics.served)
+  const sources = sourcesAmong(served, metrics.served, metrics.deltas)
   const severalEnvironments = (metrics.environments?.length ?? 0) > 1
   return { refresh: '1m', panels: sources.length > 0 ? [serviceList(sources, severalEnvironments, overflows(metrics))] : [] }
 }
 
 // Service has the matchers of the chosen service and environment.
-interface Service { matchers: string; buckets: typeof plainRate }
+interface Service { matchers: string }
 
 // figures has the columns of a table whose rows are the values of a label.
-function figures(label: string, sources: Source[], { matchers, buckets }: Service): [Style, string][] {
+function figures(label: string, sources: Source[], { matchers }: Service): [Style, string][] {
   const range = { service: matchers, window: '$__range' }
   const now = { service: matchers, window: '5m' }
   return [
     [{ name: 'Requests', unit: 'short' }, sumBy(label, requests(total), sources, range)],
     [{ name: 'Errors', unit: 'short' }, sumBy(label, errors(total), sources, withStatus(range))],
     [{ name: 'Error rate', ...errorRateStyle }, errorShare(label, total, sources, range)],
-    [{ name: 'p95', unit: 'seconds' }, highestP95(label, sources, range, buckets)],
+    [{ name: 'p95', unit: 'seconds' }, highestP95(label, sources, range)],
     [{ name: 'Rate, last 5 min', unit: 'persecond' }, sumBy(label, requests(perSecond), sources, now)],
     [{ name: 'Errors, last 5 min', ...errorRateStyle }, errorShare(label, perSecond, sources, now)],
   ]
@@ -79,11 +79,11 @@ function errorsByStatus(sources: Source[], { matchers }: Service): SavedPanel {
 }
 
 // graphs keep the form of a sum, a ratio of sums or a quantile, which "What changed?" splits by labels.
-function graphs(sources: Source[], { matchers, buckets }: Service): SavedPanel[] {
+function graphs(sources: Source[], { matchers }: Service): SavedPanel[] {
   const scope = { service: matchers, window: windowName }
   const protocols = new Set(sources.map((s) => s.protocol)).size
   const durations = (percentile: number) => styled(sources.map((s) =>
-    [{ name: `p${percentile}${protocols > 1 ? ` (${s.protocol})` : ''}` }, quantileBy('job', percentile / 100, s, scope, buckets)]))
+    [{ name: `p${percentile}${protocols > 1 ? ` (${s.protocol})` : ''}` }, quantileBy('job', percentile / 100, s, scope)]))
   return [
     { title: 'Requests per second', unit: 'persecond', ...styled([[{ name: 'requests' }, sumBy('job', requests(perSecond), sources, scope)]]) },
     { title: 'Error rate', unit: 'ratio', ...styled([[{ name: 'errors' }, errorShare('job', perSecond, sources, scope)]]) },
@@ -118,9 +118,9 @@ function keyFigures(metrics: Metrics, sources: Source[], service: Service): Save
 export function oneApplication(metrics: Metrics): Content {
   const variables: Variable[] = [{ name: 'job', label: 'job', kind: 'label', match: `{${servedMatchers}}` }]
   if (metrics.environments?.length) variables.push(environmentMenu(metrics.environments))
-  const sources = sourcesAmong(served, metrics.served)
+  const sources = sourcesAmong(served, metrics.served, metrics.deltas)
   if (sources.length === 0) return { refresh: '1m', variables, panels: [] }
-  const service = { matchers: ['job="$job"', ...environmentMatchers(metrics)].join(', '), buckets: metrics.deltas ? plainRate : withNewSeries }
+  const service = { matchers: ['job="$job"', ...environmentMatchers(metrics)].join(', ') }
   const panels = [keyFigures(metrics, sources, service), ...graphs(sources, service), errorsByStatus(sources, service)]
   const addTable = (title: string, label: string, own: Source[], name?: string) => {
     if (own.length > 0) panels.push(table(title, label, figures(label, own, service), name))
@@ -128,7 +128,7 @@ export function oneApplication(metrics: Metrics): Content {
   if (metrics.labels?.includes('instance')) addTable('Instances', 'instance', sources)
   if (metrics.labels?.includes('service_version')) addTable('Versions', 'service_version', sources, 'Version')
   addTable('Routes', 'route', sources)
-  const calls = sourcesAmong(outgoing, metrics.outgoing)
+  const calls = sourcesAmong(outgoing, metrics.outgoing, metrics.deltas)
   const callsBy = (protocol: Source['protocol']) => calls.filter((s) => s.protocol === protocol)
   addTable('Outgoing HTTP calls', 'server', callsBy('HTTP'))
   addTable('Database calls', 'operation', callsBy('database'))
