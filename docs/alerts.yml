@@ -423,15 +423,14 @@ groups:
     interval: 10s
     rules:
       - alert: VarveResourcesMixed
-        expr: group by (tenant, sender_job, attributes) (varve_tenant_mixed_resources)
+        expr: group by (tenant, sender_job) (varve_tenant_mixed_resources)
         labels: {severity: warning}
         annotations:
           summary: Several OpenTelemetry resources write the same series
           description: >-
-            Resources{{ with $labels.sender_job }} of the job {{ . }}{{ end }}
-            {{- with $labels.attributes }} that differ in {{ . }}{{ end }} write the same series,
+            Resources{{ with $labels.sender_job }} of the job {{ . }}{{ end }} write the same series,
             and their samples cannot be separated later.
-          action: Set `otlp.separate-resources`, or follow the advice of `varve status`.
+          action: Give each sender its own `service.instance.id`, or follow the advice of `varve status`.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/OPENTELEMETRY&section=mixed-resources'
   - name: varve-notifications
     rules:

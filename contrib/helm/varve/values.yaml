@@ -56,7 +56,6 @@ kubernetes:
 # them, one at a time. It goes into a ConfigMap, so keep passwords in files (extraVolumes).
 config: {}
 #  retention: {time: 180d, size: 16GiB} # without a size below persistence.size, the volume can fill
-#  otlp: {separate-resources: true} # for OpenTelemetry: each host, pod and process gets its own series
 #  scrape_configs: []
 
 # Rule files by name, each a map or a text, with groups or a PrometheusRule. They are added to
