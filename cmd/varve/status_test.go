@@ -120,6 +120,8 @@ func TestStatus(t *testing.T) {
 		{[]string{"alerts", `[{"labels":{"alertname":"Watchdog"}},{"labels":{"alertname":"Beat","severity":"none"}}]`}, exitOK, "alerts ok 2 alerts"},
 		{[]string{"alerts", `[{"labels":{"alertname":"Watchdog","severity":"page"}}]`}, exitDegraded, "alerts PROBLEM"},
 		{[]string{"rules", `{"sourceErrors":[{"file":"a","error":"x"},{"file":"b","error":"y"}]}`}, exitOK, "cannot be loaded. - a: x - b: y >"},
+		{[]string{"rules", `{"sourceErrors":[{"file":"a","error":"x","partial":true}]}`}, exitOK, "cannot be loaded in full. - a: x"},
+		{[]string{"omitted", `{"sections":[{"name":"templates","reason":"x"}]}`}, exitOK, "notifications warning A template of the Alertmanager cannot work. - x"},
 		{[]string{"regions", `{"name":"eu","peers":[{"name":"us","state":"up","keyLagSeconds":61}]}`}, exitOK, "over a minute behind us"},
 		{[]string{"health", `{"parts":[{"name":"new","state":"problem","findings":[{"severity":"problem","text":"Bad.","nodes":["n2"],
 			"details":[{"text":"d"}],"advice":"Act."}]}]}`}, exitDegraded, "new PROBLEM Bad (on n2). - d > Act."},

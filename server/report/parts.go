@@ -133,12 +133,20 @@ func (l *line) idleJobs(ctx context.Context, scraped map[string]bool) {
 
 func (l *line) omitted(ctx context.Context) {
 	var data struct {
-		Jobs []struct{ Name, Reason string }
+		Jobs, Sections []struct{ Name, Reason string }
 	}
 	if l.read(ctx, "the failed jobs", "status/omitted", &data) && len(data.Jobs) > 0 {
 		f := l.say(health.Warning, "jobs-fail", "%s cannot work", readable.Counted(len(data.Jobs), "job"))
 		for _, job := range data.Jobs {
 			f.Details = append(f.Details, health.Detail{Text: job.Name + ": " + job.Reason})
+		}
+	}
+	for _, section := range data.Sections {
+		if section.Name == "templates" { // Otherwise only a real page would show the fault, by being lost.
+			f := l.say(health.Warning, "receiver-fails", "A template of the Alertmanager cannot work")
+			f.Part, f.Link = "notifications", "#/alerts"
+			f.Details = details(section.Reason)
+			f.Advice = "Correct the templates, check them with varve check-config, and reload."
 		}
 	}
 }
