@@ -77,6 +77,7 @@ func Load(from Sources) (Config, error) {
 			return Config{}, err
 		}
 	}
+	lendImageDefaults(from.Env, file)
 	if err := c.fill(flags, env, file); err != nil {
 		return Config{}, err
 	}
