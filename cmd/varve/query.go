@@ -213,7 +213,7 @@ func (c *questioner) write(a terminal.Answer, q terminal.Question) error {
 		return terminal.WriteCSV(c.stdout, a, c.exact)
 	case "graph":
 		if a.Kind == "matrix" && len(a.Series) > 0 {
-			return terminal.WriteGraph(c.stdout, a, terminal.GraphOptions{
+			return terminal.WriteGraph(terminal.Unescaped(c.stdout), a, terminal.GraphOptions{
 				Width: c.screen.Columns, Height: min(c.screen.Rows-2, 20), Start: q.Start, End: q.End, Step: q.Step,
 				Zone: c.now.Location(), Color: c.color,
 			})
