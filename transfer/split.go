@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/prometheus/model/labels"
 
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/series"
 )
 
@@ -93,7 +94,7 @@ func (r *Relabelled) Warnings(ctx context.Context, to *Target, storedBefore []st
 			return append(all, fmt.Sprintf("the imported series share the label %s; whether the stored ones have it is unknown: %v", pair, err))
 		case splits:
 			all = append(all, fmt.Sprintf("the imported series share the label %s and stored series lack it, so they are different series. "+
-				"If live samples will lack it too, delete the imported series and import again with --drop-label=%s", pair, l.name))
+				"If live samples will lack it too, delete the imported series and import again with --drop-label=%s", pair, terminal.ShellWord(l.name)))
 		}
 	}
 	return all

@@ -79,7 +79,7 @@ func unexpected(cmd *cobra.Command, argument string) error {
 	if _, _, err := net.SplitHostPort(argument); set.Lookup("url") != nil && (err == nil || strings.Contains(argument, "://")) {
 		advice = "write --url=" + withoutLogin(argument) + " to name the server"
 	} else if set.Lookup("match") != nil {
-		advice = "write --match='" + argument + "' to select series"
+		advice = "write --match=" + terminal.ShellWord(argument) + " to select series"
 	}
 	return fmt.Errorf("%w: unexpected argument %q; %s", errUsage, withoutLogin(argument), advice)
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/replica/join"
 	"github.com/varve-db/varve/server/config"
@@ -48,7 +49,7 @@ func (r Reset) Run() (c Copy, err error) {
 	}
 	if err := join.Whole(store); r.Alone && err != nil {
 		return c, fmt.Errorf("--alone needs a cluster of one shard: %w. To export its data, run varve serve --read-only --storage.path=%s. "+
-			"To go on with this shard, reset without --alone", err, r.Path)
+			"To go on with this shard, reset without --alone", err, terminal.ShellWord(r.Path))
 	}
 	if err := r.Agree(was); err != nil {
 		return c, err
