@@ -46,6 +46,7 @@ func TestServerBacksItselfUp(t *testing.T) {
 	set := func(c *config.Config, o *Options) {
 		c.Backup.To = repository
 		c.Backup.Keep = 1
+		c.Backup.Schedule, _ = backup.ParseSchedule("100y") // No scheduled time passes during the test.
 		o.Now = now
 	}
 	n := startFull(t, folder, set)
@@ -59,7 +60,7 @@ func TestServerBacksItselfUp(t *testing.T) {
 		return ""
 	})
 	second := mustDecode[backup.Result](t, out.String())
-	if len(second.Removed) != 1 || second.Removed[0] != first.Name || len(snapshotsOf(n)) > 0 {
+	if len(second.Removed) > 0 || second.Name == first.Name || len(snapshotsOf(n)) > 0 {
 		t.Errorf("%+v, snapshots %v", second, snapshotsOf(n))
 	}
 	n.stop()
