@@ -1451,6 +1451,7 @@ paths:
         description: >-
           op is create (type, name64, value64, ttl, content_type); set (etag, value64), expire (etag, ttl) or delete (etag);
           or add_element, set_element or delete_element (type, name64, value64, and old64, the value that was shown).
+          With anyway, delete and delete_element ignore a changed value, except in a list.
           A change keeps the expiry and the content type. It needs the scopes read and write.
         content: {application/json: {schema: {type: object}}}
       responses:
