@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/varve-db/varve/kv"
 )
@@ -35,7 +34,7 @@ func (it countingIterator) Value() []byte {
 	return it.Iterator.Value()
 }
 
-func TestASaveReadsOneRowAndAListDecodesNoQuery(t *testing.T) {
+func TestASaveReadsOneRow(t *testing.T) {
 	s, rows := newStore(t)
 	const stored = 20
 	large := View{Panels: slices.Repeat([]Panel{{Queries: slices.Repeat([]string{"up"}, QueriesMax)}}, PanelsMax)}
@@ -47,32 +46,7 @@ func TestASaveReadsOneRowAndAListDecodesNoQuery(t *testing.T) {
 	if counted.values != stored {
 		t.Errorf("%d saves have read %d values", stored, counted.values)
 	}
-	allocations := testing.AllocsPerRun(1, func() {
-		if list, err := s.List(3); err != nil || len(list) != stored || list[0].Panels != PanelsMax {
-			t.Errorf("%+v, %v", list, err)
-		}
-	})
-	if allocations > stored*PanelsMax {
-		t.Errorf("a list takes %v allocations", allocations)
+	if list, err := s.List(3); err != nil || len(list) != stored || list[0].Panels != PanelsMax {
+		t.Errorf("%+v, %v", list, err)
 	}
-}
-
-func FuzzSummaryAgreesWithTheView(f *testing.F) {
-	for _, text := range []string{"up", `],"version":7}`, `"queries":[`, `\"queries`, `\`, "queries"} {
-		f.Add(text)
-	}
-	f.Fuzz(func(t *testing.T, text string) {
-		key := rowKey(3, "a")
-		summarize(key, []byte("\x01"+text))
-		panel := Panel{Queries: []string{text, text}, Unit: text}
-		value, err := encode(View{From: text, Panels: []Panel{panel, panel}, Version: 9, Changed: noon.Add(time.Millisecond), Author: text})
-		if err != nil {
-			t.Fatal(err)
-		}
-		v, err := decode(key, value)
-		want := Entry{Name: "a", Panels: 2, Version: 9, Changed: v.Changed, Author: v.Author}
-		if got := summarize(key, value); err != nil || got != want {
-			t.Errorf("got %+v, want %+v, %v", got, want, err)
-		}
-	})
 }

@@ -1,7 +1,6 @@
 package views
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -41,7 +40,7 @@ type View struct {
 	Deployments string `json:"deployments,omitempty"` // a query whose changes the graphs mark
 
 	Variables []Variable `json:"variables,omitempty"`
-	Panels    []Panel    `json:"panels"` // summarize expects Version to follow
+	Panels    []Panel    `json:"panels"`
 
 	// The store sets these. Version is the time of the change in milliseconds, or one above the version
 	// before. So a view that is deleted and made again does not repeat a version.
@@ -244,24 +243,8 @@ func decode(key, value []byte) (v View, err error) {
 	return v, nil
 }
 
-// summarize reads what a list shows, and decodes no panel. It relies on the order of View's fields, and on
-// the backslash that JSON puts before each quote within a text. A row of another form is decoded whole.
+// summarize returns what a list shows of a row.
 func summarize(key, value []byte) Entry {
-	const afterPanels, inPanel = `],"version":`, `"queries":[`
-	if at := bytes.LastIndex(value, []byte(afterPanels)); at > 0 && value[0] == format && len(key) > prefixBytes {
-		e := Entry{Name: string(key[prefixBytes:]), Panels: bytes.Count(value[:at], []byte(inPanel))}
-		if bytes.HasPrefix(value[1:], []byte(`{"newer_panels":`)) {
-			e.Panels-- // The placeholder does not count.
-		}
-		tail := struct {
-			*Entry
-			Imported Origin
-		}{Entry: &e}
-		if json.Unmarshal(append([]byte("{"), value[at+len("],"):]...), &tail) == nil && e.Panels > 0 && e.Version > 0 {
-			e.UID = cmp.Or(e.UID, tail.Imported.UID)
-			return e
-		}
-	}
 	v, err := decode(key, value)
 	e := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author, UID: v.UID}
 	if v.Imported != nil {
