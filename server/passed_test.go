@@ -67,7 +67,7 @@ func (w *witness) note(ctx *fasthttp.RequestCtx, r *api.Route) {
 		passed: front.Passed(ctx),
 	}
 	if c := front.CallerOf(ctx); c != nil {
-		s.who = fmt.Sprint(c.Identity.Name, " ", uint8(c.Identity.Scopes), " ", c.Name, " ", c.Several)
+		s.who = fmt.Sprint(c.Identity.Name, " ", uint8(c.Identity.Scopes&^auth.Keys), " ", c.Name, " ", c.Several) // Keys is not passed on.
 	}
 	for name, value := range ctx.Request.Header.All() {
 		s.headers = append(s.headers, fmt.Sprintf("%s: %s\n", name, value))

@@ -114,7 +114,7 @@ func ForwardedCaller(ctx *fasthttp.RequestCtx) relay.Caller {
 	}
 	if c := CallerOf(ctx); c != nil {
 		who.User = c.Identity.Name
-		who.Scopes = uint32(c.Identity.Scopes)
+		who.Scopes = uint32(c.Identity.Scopes &^ auth.Keys) // No other node asks for that scope.
 		who.Restriction = c.Identity.Restriction
 		who.Tenant = c.Name
 		who.Every = c.Several && c.Name == tenant.All

@@ -13,7 +13,7 @@ import (
 )
 
 // Only the node that a client has reached applies protected mode and the scope keys. A node to which it
-// passes the request cannot see the client's Host, and a node of the last release passes on no such scope.
+// passes the request cannot see the client's Host, and is not told of that scope, which the last release lacks.
 
 // ProtectedMessage tells a stranger why it is refused, and what the operator can do.
 const ProtectedMessage = "Varve runs in protected mode: without users, only a caller on its own machine, at localhost or 127.0.0.1, " +
