@@ -320,7 +320,8 @@ func (es *epochs) oldPartitionsMax() int {
 // of a row's series.
 func (a *admission) laterRowOf(row int) *series.Batch {
 	if a.later == nil {
-		a.later, a.laterRow = &series.Batch{Source: a.batch.Source, OfRule: a.batch.OfRule}, -1
+		a.later = &series.Batch{Source: a.batch.Source, OfRule: a.batch.OfRule, Check: a.batch.Check}
+		a.laterRow = -1
 	}
 	if a.laterRow != row {
 		a.laterRow = row

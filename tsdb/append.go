@@ -11,6 +11,7 @@ import (
 	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/kv"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/head"
 	"github.com/varve-db/varve/tsdb/metadata"
 	"github.com/varve-db/varve/tsdb/view"
 	"github.com/varve-db/varve/tsdb/wal"
@@ -26,6 +27,7 @@ type appendScratch struct {
 	keys     []byte
 	payload  []byte
 	batch    kv.Batch
+	meetings head.Meetings
 }
 
 var appendScratches = sync.Pool{New: func() any { return new(appendScratch) }}
@@ -151,6 +153,7 @@ func (db *DB) appendLater(ctx context.Context, version uint64, tenant series.Ten
 //     finds the samples. A patient batch may wait to share the commit (gather.go).
 //  6. Append the samples to memory, where queries find them: what can be read is durable.
 //  7. Open the next epoch if this one is full. Its flush waits for the requests of step 1.
+//  8. Count the samples that lose to another value as refused, if the batch asks for that (duplicates.go).
 //
 // With a shared log, steps 5 and 6 are share and Follow: the record is appended to memory, here
 // as on the other replicas, once it has its place in their common order. ErrTurned with later
@@ -182,9 +185,8 @@ func (db *DB) append(
 		db.metrics.refused(outcome.Refused)
 		return outcome, later, nil
 	}
-	epoch := uint32(e.ID)
 	var created int
-	if s.refs, created, err = db.resolve(tenant, batch, epoch, s.refs[:0], &outcome); err != nil {
+	if s.refs, created, err = db.resolve(tenant, batch, uint32(e.ID), s.refs[:0], &outcome); err != nil {
 		return outcome, later, err
 	}
 	s.refs, later = postpone(batch, s.refs, later, &outcome)
@@ -192,32 +194,47 @@ func (db *DB) append(
 		db.metrics.refused(outcome.Refused)
 		return outcome, later, nil
 	}
-	if db.options.Shared != nil {
-		if err := db.share(ctx, e, &Own{tenant, batch, s.refs, changed}, s); err != nil {
-			return outcome, later, fmt.Errorf("commit %d samples: %w", outcome.Samples+outcome.Histograms, err)
-		}
-		db.metrics.appended(&outcome, created)
-		return outcome, later, nil
+	own := &Own{tenant: tenant, batch: batch, refs: s.refs, metadata: changed}
+	if batch.Check != series.CheckNone {
+		s.meetings.Reset()
+		own.meetings = &s.meetings
 	}
+	if db.options.Shared != nil {
+		err = db.share(ctx, e, own, s)
+	} else {
+		err = db.commitAlone(e, own, s)
+	}
+	if err != nil {
+		return outcome, later, fmt.Errorf("commit %d samples: %w", outcome.Samples+outcome.Histograms, err)
+	}
+	if err := db.refuseDuplicates(ctx, e, own, &outcome); err != nil {
+		return outcome, later, err
+	}
+	db.metrics.appended(&outcome, created)
+	return outcome, later, nil
+}
+
+// commitAlone takes steps 4 to 7 on a node without a shared log.
+func (db *DB) commitAlone(e *view.OpenEpoch, own *Own, s *appendScratch) error {
+	epoch := uint32(e.ID)
 	s.register = db.table.Registered(s.refs, epoch, s.register[:0])
 	defer s.endRecords(&db.rows.tail)
-	s.beginRecords(db, e, tenant, batch)
-	for _, m := range changed {
-		s.batch.Set(metadata.Key(tenant, m.Metric), metadata.Encode(m))
+	s.beginRecords(db, e, own.tenant, own.batch)
+	for _, m := range own.metadata {
+		s.batch.Set(metadata.Key(own.tenant, m.Metric), metadata.Encode(m))
 	}
-	if err := db.commit(s, batch.Patience); err != nil {
-		return outcome, nil, fmt.Errorf("commit %d samples: %w", outcome.Samples+outcome.Histograms, err)
+	if err := db.commit(s, own.batch.Patience); err != nil {
+		return err
 	}
-	db.metadata.Set(tenant, changed)
+	db.metadata.Set(own.tenant, own.metadata)
 	db.table.SetRegistered(s.refs, s.register, epoch)
 	invariant.Check(e.ID > db.flushed.Load(), "a readable sample lies in a log that a start replays", e.ID)
-	db.Changes(tenant).note(e.Append(batch, s.refs))
-	db.metrics.appended(&outcome, created)
+	db.Changes(own.tenant).note(e.AppendMeeting(own.batch, s.refs, own.meetings))
 	if db.chargeAppend(e); db.full(e) {
 		db.turn(e) // not later, when a flush under way has ended: it may take long
 		sleep.Wake(db.wake)
 	}
-	return outcome, later, nil
+	return nil
 }
 
 // enterAndAdmit takes steps 1 and 2. Without an error the caller has a reference to the epoch.

@@ -22,7 +22,7 @@ func (c *conflictCounter) count(n int64) {
 	}
 }
 
-// ConflictFindings says that values were discarded, which no write's response can know. It is no warning,
+// ConflictFindings says that values were discarded, also those that a later write has replaced. It is no warning,
 // because a rule that two leaders evaluate, or a stale marker that meets a value, causes a conflict too.
 func (db *DB) ConflictFindings(context.Context) []health.Finding {
 	if !db.metrics.conflicts.met.Load() {

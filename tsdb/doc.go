@@ -43,8 +43,8 @@
 // A series has one value for each timestamp. Of two values, the greater one wins by a fixed
 // order: stale marker, other NaN, floats by value and then bits, histograms by count and then content, and
 // last the later start timestamp. Memory, flushes, seals and queries all use this rule. So late data,
-// retries and replays need no special case. Only ingest/scrape is stricter: it refuses what Prometheus
-// would.
+// retries and replays need no special case. A client's sample that loses is counted as refused (duplicates.go).
+// ingest/scrape is stricter: it refuses what Prometheus would.
 //
 // # From memory to disk
 //

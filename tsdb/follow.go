@@ -7,7 +7,6 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/internal/sleep"
-	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/metadata"
 	"github.com/varve-db/varve/tsdb/view"
 	"github.com/varve-db/varve/tsdb/wal"
@@ -55,7 +54,7 @@ func (f *follower) Follow(epoch, index uint64, record []byte, own *Own) error {
 		if err := f.metadata.Put(metadata.RowsOf(own.tenant, own.metadata)); err != nil {
 			return err
 		}
-		f.followed(e, index, own.tenant, own.batch, own.refs)
+		f.followed(e, index, own)
 		return nil
 	}
 	rows, record, err := metadata.CutRows(record)
@@ -80,14 +79,14 @@ func (f *follower) Follow(epoch, index uint64, record []byte, own *Own) error {
 		return fmt.Errorf("follow record %d: %w", index, err)
 	}
 	f.admit(f.upkeep.horizon.Load())
-	f.followed(e, index, f.record.Tenant, &f.record.Batch, f.refs)
+	f.followed(e, index, &Own{tenant: f.record.Tenant, batch: &f.record.Batch, refs: f.refs})
 	return nil
 }
 
 // followed appends what a record holds to memory, where queries find it.
-func (f *follower) followed(e *view.OpenEpoch, index uint64, tenant series.TenantID, batch *series.Batch, refs []index.Ref) {
+func (f *follower) followed(e *view.OpenEpoch, index uint64, record *Own) {
 	e.Note(sharedOrigin, index)
-	f.changes.Changes(tenant).note(e.Append(batch, refs))
+	f.changes.Changes(record.tenant).note(e.AppendMeeting(record.batch, record.refs, record.meetings))
 	e.Sequence.Add(1)
 	f.epochs.chargeAppend(e)
 	if f.epochs.full(e) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/varve-db/varve/index"
 	"github.com/varve-db/varve/series"
+	"github.com/varve-db/varve/tsdb/head"
 )
 
 // ErrTurned means that a record's epoch had ended before the record got its place in the
@@ -37,6 +38,7 @@ type Own struct {
 	batch    *series.Batch
 	refs     []index.Ref
 	metadata []series.Metadata
+	meetings *head.Meetings // nil unless the batch asks for a check of duplicates
 }
 
 // sharedOrigin is the origin of what comes through a shared log; its batches are counted by
@@ -51,7 +53,7 @@ const recordBytesMax = 2 << 20
 // within the only one.
 func (o *Own) halves() (a, b Own, ok bool) {
 	first, second := *o.batch, *o.batch
-	a, b = Own{o.tenant, &first, o.refs, nil}, Own{o.tenant, &second, o.refs, nil}
+	a, b = Own{o.tenant, &first, o.refs, nil, o.meetings}, Own{o.tenant, &second, o.refs, nil, o.meetings}
 	if n := len(o.metadata); n > 0 {
 		if len(o.refs) > 0 {
 			n *= 2 // all of it before the rows

@@ -122,6 +122,11 @@ func (l *locked) unlock() {
 // rows whose reference is 0 are left out. The batch must be durable already. It
 // returns the earliest time that was added, math.MaxInt64 if nothing was.
 func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
+	return e.AppendMeeting(batch, refs, nil)
+}
+
+// AppendMeeting is Append, and adds to met the samples that may have met others. Met may be nil.
+func (e *Epoch) AppendMeeting(batch *series.Batch, refs []index.Ref, met *Meetings) (earliest int64) {
 	l := locked{epoch: e}
 	minTime, maxTime := int64(math.MaxInt64), int64(math.MinInt64)
 	added := int64(0)
@@ -151,6 +156,9 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 			t, bits, start := batch.Timestamps[i], math.Float64bits(batch.Values[i]), batch.StartOf(i)
 			minTime, maxTime = min(minTime, t), max(maxTime, t)
 			c := &s.open[position]
+			if c.count == 0 && len(s.extra) > 0 { // The series may have had histograms.
+				met.lookAtExtra(s, ref, t)
+			}
 			if c.count == 0 || t > c.state.Time {
 				if start != s.startOf(position) {
 					s.changeStart(e, position, start)
@@ -166,28 +174,46 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 				continue
 			}
 			if t == c.state.Time && bits == c.state.Bits && start == s.startOf(position) {
+				met.lookAtExtra(s, ref, t) // A greater value may have come since.
 				continue
 			}
+			met.look(s, ref, Span{t, t}, batch.Check)
 			e.addExtra(s, position, chunks.Sample{Time: t, Start: start, Bits: bits})
 			added++
 		}
-		for i := row.Histograms.Start; i < row.Histograms.End; i++ {
-			h := &batch.Histograms[i]
-			minTime, maxTime = min(minTime, h.Timestamp), max(maxTime, h.Timestamp)
-			e.addExtra(s, position, chunks.Sample{Time: h.Timestamp, Start: h.Start, Histogram: s.keepRecord(e, h)})
-			added++
-		}
-		for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
-			x := &batch.Exemplars[i]
-			minTime, maxTime = min(minTime, x.Timestamp), max(maxTime, x.Timestamp)
-			e.addExemplar(s, position, Exemplar{x.Timestamp, x.Value, batch.ExemplarLabels(i)})
+		if row.Histograms.Len()+row.Exemplars.Len() > 0 {
+			times := e.appendOthers(s, ref, batch, row, met)
+			minTime, maxTime = min(minTime, times.Min), max(maxTime, times.Max)
+			added += int64(row.Histograms.Len())
 		}
 	}
 	l.unlock()
 	e.samples.Add(added)
 	lowerTo(&e.minTime, minTime)
 	raiseTo(&e.maxTime, maxTime)
+	if met != nil {
+		met.Times = met.Times.With(Span{minTime, maxTime})
+	}
 	return minTime
+}
+
+// appendOthers adds the histograms and exemplars of a row, and returns their times. The caller holds the stripe's lock.
+func (e *Epoch) appendOthers(s *stripe, ref index.Ref, batch *series.Batch, row *series.Row, met *Meetings) Span {
+	position := uint32(ref % index.PageRefs)
+	times := never
+	for i := row.Histograms.Start; i < row.Histograms.End; i++ {
+		h := &batch.Histograms[i]
+		at := Span{h.Timestamp, h.Timestamp}
+		times = times.With(at)
+		met.look(s, ref, at, batch.Check)
+		e.addExtra(s, position, chunks.Sample{Time: h.Timestamp, Start: h.Start, Histogram: s.keepRecord(e, h)})
+	}
+	for i := row.Exemplars.Start; i < row.Exemplars.End; i++ {
+		x := &batch.Exemplars[i]
+		times = times.With(Span{x.Timestamp, x.Timestamp})
+		e.addExemplar(s, position, Exemplar{x.Timestamp, x.Value, batch.ExemplarLabels(i)})
+	}
+	return times
 }
 
 // What an extra sample takes besides its histogram, an exemplar besides its labels, and a series
@@ -195,7 +221,7 @@ func (e *Epoch) Append(batch *series.Batch, refs []index.Ref) (earliest int64) {
 const (
 	extraSampleBytes = 64
 	exemplarBytes    = 40
-	extraSeriesBytes = 112
+	extraSeriesBytes = 128
 )
 
 // extraSpare is how many samples may wait to be joined before a burst of
@@ -206,6 +232,7 @@ func (e *Epoch) addExtra(s *stripe, position uint32, sample chunks.Sample) {
 	x := s.extraOf(e, position)
 	before := cap(x.samples)
 	x.samples = append(x.samples, sample)
+	x.times = x.times.With(Span{sample.Time, sample.Time})
 	if grown := cap(x.samples) - before; grown > 0 {
 		e.extraBytes.Add(extraSampleBytes * int64(grown))
 	}

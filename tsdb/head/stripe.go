@@ -61,6 +61,7 @@ type openChunk struct {
 // extra holds a series's other samples, in order of arrival.
 type extra struct {
 	samples []chunks.Sample
+	times   Span // covers samples
 	// sorted is the number of leading samples that are joined already; the
 	// rest came since.
 	sorted    int
@@ -162,7 +163,7 @@ func (s *stripe) extraOf(epoch *Epoch, i uint32) *extra {
 		if s.extra == nil {
 			s.extra = map[uint32]*extra{}
 		}
-		e = &extra{}
+		e = &extra{times: never}
 		epoch.extraBytes.Add(extraSeriesBytes)
 		s.extra[i] = e
 	}
