@@ -27,6 +27,7 @@
 // Read handler.go first, then reply.go, senders.go, stream.go, body.go, gate.go and claim.go. Of the other files:
 //
 //	room.go          admits large requests while series fill their share of the memory
+//	pushdoor.go      takes the pushes of a Pushgateway's clients
 //	parts.go         takes a shard's part of a request
 //	receive.go       takes samples from another region
 //	lost.go          tells server which samples were refused

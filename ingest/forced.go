@@ -12,7 +12,6 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
-	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/series/restrict"
 )
@@ -23,29 +22,6 @@ import (
 
 // extraLabelsMax bounds them: each is looked for in every series.
 const extraLabelsMax = 100
-
-// forcedLabels returns the forced labels in order of name. It refuses a malformed extra_label.
-func (h *Handler) forcedLabels(ctx *fasthttp.RequestCtx) ([]labels.Label, error) {
-	set, malformed, err := h.readForced(ctx)
-	if err == nil && malformed != "" {
-		err = bad("%s", malformed)
-	}
-	return set, err
-}
-
-// forcedLabelsOrWarn is forcedLabels for remote write and OTLP, whose senders would drop the samples of a refused request.
-// It skips a malformed extra_label. Few of these senders show a warning, so the log has it too.
-func (h *Handler) forcedLabelsOrWarn(ctx *fasthttp.RequestCtx) ([]labels.Label, error) {
-	set, malformed, err := h.readForced(ctx)
-	if err == nil && malformed != "" {
-		strict.Warn(&ctx.Response.Header, "the series do not get a label: "+malformed)
-		if h.complaints.due("extra_label") {
-			h.options.Logger.Warn("extra_label ignored", "sender", ctx.RemoteAddr().String(), "problem", malformed)
-		}
-	}
-	tellImport(ctx, set)
-	return set, err
-}
 
 // tellImport names the forced labels to an import, which reports the series that they merge.
 func tellImport(ctx *fasthttp.RequestCtx, forced []labels.Label) {
@@ -59,27 +35,27 @@ func tellImport(ctx *fasthttp.RequestCtx, forced []labels.Label) {
 	ctx.Response.Header.Set(remotewrite.HeaderForcedLabels, pairs.Encode())
 }
 
-// readForced also says what is wrong with an extra_label that it has skipped. Of two labels with one name
-// the last counts, and those of the credentials come last.
-func (h *Handler) readForced(ctx *fasthttp.RequestCtx) (set []labels.Label, malformed string, _ error) {
+// forcedLabels returns the forced labels in order of name. It refuses a malformed extra_label. Of two labels with
+// one name the last counts, and those of the credentials come last.
+func (h *Handler) forcedLabels(ctx *fasthttp.RequestCtx) (set []labels.Label, _ error) {
 	for _, arg := range ctx.QueryArgs().PeekMulti("extra_label") {
 		switch name, value, ok := strings.Cut(string(arg), "="); {
 		case len(arg) == 0:
 		case !ok || name == "":
-			malformed = fmt.Sprintf("extra_label is %.200q, write it as name=value", arg)
+			return nil, bad("extra_label is %.200q, write it as name=value", arg)
 		case !utf8.Valid(arg):
-			malformed = fmt.Sprintf("extra_label is %.200q, which is not valid UTF-8", arg)
+			return nil, bad("extra_label is %.200q, which is not valid UTF-8", arg)
 		default:
 			set = setLabel(set, labels.Label{Name: name, Value: value})
 		}
 		if len(set) > extraLabelsMax {
-			return nil, "", bad("there are more than %d extra_label", extraLabelsMax)
+			return nil, bad("there are more than %d extra_label", extraLabelsMax)
 		}
 	}
 	if r := restrict.Of(ctx); r != nil {
 		r.Labels.Range(func(l labels.Label) { set = setLabel(set, l) })
 	}
-	return set, malformed, h.checkCredentials(ctx)
+	return set, h.checkCredentials(ctx)
 }
 
 func setLabel(sorted []labels.Label, l labels.Label) []labels.Label {

@@ -42,6 +42,8 @@ func teamWrites(t *testing.T) (all []teamWrite) {
 			all = append(all, teamWrite{p, "", "m,team=b f=1"})
 		case p == "/api/v1/import/prometheus":
 			all = append(all, teamWrite{p, "", `m{team="b"} 1`})
+		case p == pushPath+"*":
+			all = append(all, teamWrite{pushPath + "team/b", "", `m{team="b"} 1`})
 		case p == "/api/v1/import":
 			all = append(all, teamWrite{p, "", `{"metric":{"__name__":"m","team":"b"},"values":[1],"timestamps":[1]}`})
 		case p == "/api/v1/import/csv":
@@ -69,7 +71,7 @@ func (w teamWrite) send(h *Handler, query string, as *restrict.Restriction) *fas
 		ctx.SetUserValue(restrict.Key{}, as)
 	}
 	for _, r := range h.Routes() {
-		if r.Path == w.path {
+		if strings.HasPrefix(w.path, pushPath) && r.Path == pushPath+"*" || r.Path == w.path {
 			r.Handle(ctx)
 		}
 	}
@@ -127,13 +129,12 @@ func TestAWriteThatCannotKeepItsLabelsStoresNothing(t *testing.T) {
 	}
 }
 
-func TestAMalformedExtraLabelCostsAgentsNoSample(t *testing.T) {
+func TestAMalformedExtraLabelIsRefused(t *testing.T) {
 	h, d := teamDoor(Options{})
 	for _, w := range teamWrites(t) {
 		for _, wrong := range []string{"x", "=x", "x=%ff"} {
 			reply := w.send(h, "extra_label=site=x&extra_label="+wrong, nil)
-			stored, warned := strings.Contains(d.stored(), `site="x"`), reply.Header.Peek(strict.WarningHeader) != nil
-			if agent := w.kind != ""; stored != agent || warned != agent || (reply.StatusCode() == 400) == agent {
+			if stored := d.stored(); stored != "" || reply.StatusCode() != 400 || !strings.Contains(reply.String(), "extra_label is") {
 				t.Errorf("%s, %s: stored %v: %v", w.path, wrong, stored, reply)
 			}
 		}
@@ -179,7 +180,7 @@ func TestARequestWithoutForcedLabelsAllocatesNothingForThem(t *testing.T) {
 	h, ctx := New(nil, Options{}), new(fasthttp.RequestCtx)
 	ctx.Request.SetRequestURI("/api/v1/write")
 	// The count includes the allocations of other goroutines. Over so many runs, their average is rounded down to 0.
-	if n := testing.AllocsPerRun(100_000, func() { _, _ = h.forcedLabelsOrWarn(ctx) }); n != 0 {
+	if n := testing.AllocsPerRun(100_000, func() { _, _ = h.forcedLabels(ctx) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -190,7 +191,8 @@ func TestAnImportLearnsTheForcedLabels(t *testing.T) {
 	ctx.Request.SetRequestURI("/api/v1/write?extra_label=site=x")
 	ctx.Request.Header.Set("X-Varve-Import", "true")
 	ctx.SetUserValue(restrict.Key{}, ofTeam("a"))
-	_, err := h.forcedLabelsOrWarn(ctx)
+	forced, err := h.forcedLabels(ctx)
+	tellImport(ctx, forced)
 	if got := string(ctx.Response.Header.Peek("X-Varve-Forced-Labels")); err != nil || got != "site=x&team=a" {
 		t.Error(got, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/ingest/remotewrite"
+	"github.com/varve-db/varve/internal/strict"
 	"github.com/varve-db/varve/series"
 )
 
@@ -122,4 +123,13 @@ func (h *Handler) findMerges(ctx *fasthttp.RequestCtx, w *worker, sent Body, for
 		find(&w.batch, row, 0)
 	}
 	return nil
+}
+
+// tellMerged reports the merged samples after the verdict. They leave the status alone, since they are stored.
+func (a *account) tellMerged(ctx *fasthttp.RequestCtx) {
+	if !a.merged.Empty() {
+		strict.Warn(&ctx.Response.Header, a.merged.String())
+		a.Refused.Merge(a.merged)
+		noteLost(ctx, a, nil)
+	}
 }

@@ -93,14 +93,6 @@ func TestTeamsAndTenantsMergeNothingWithEachOther(t *testing.T) {
 	}
 }
 
-func TestLinesNameASeriesThatAForcedLabelMerges(t *testing.T) {
-	h, _ := teamDoor(Options{})
-	reply := teamWrite{"/write", "", "m,team=b f=0\nm,team=c f=3"}.send(h, "", ofTeam("a"))
-	if got := string(reply.Header.Peek(strict.WarningHeader)); !strings.Contains(got, "m_f") || !strings.Contains(got, "extra_label") {
-		t.Error(reply)
-	}
-}
-
 func TestFindingMergesAllocatesNothingPerSample(t *testing.T) {
 	var b series.Batch
 	for i := range 1000 {

@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/ingest/influx"
+	"github.com/varve-db/varve/ingest/millis"
 	"github.com/varve-db/varve/ingest/otlp"
 	"github.com/varve-db/varve/ingest/remotewrite"
 	"github.com/varve-db/varve/ingest/text"
@@ -57,6 +58,7 @@ type Handler struct {
 	watched    func() *watchedSeries // made at its first use
 	writers    func() *otlp.Writers  // likewise
 	mixtures   mixtures
+	spreader   millis.Spreader
 
 	requestBytesMax int64        // bounds the unpacked body and the batch of one request together
 	awaitingRoom    atomic.Int64 // bytes of decoded; see room.go
@@ -71,12 +73,12 @@ type worker struct {
 	text    text.Decoder
 	lines   jsonl.Decoder
 	otlp    *otlp.Decoder
-	merges  merges
+	nanos   []int32 // what the timestamps of the batch have lost; see millis.Spreader
 }
 
 func (w *worker) memoryBytes() int {
 	return w.batch.MemoryBytes() + w.decoder.MemoryBytes() + w.influx.MemoryBytes() + w.text.MemoryBytes() + w.lines.MemoryBytes() +
-		w.otlp.MemoryBytes() + slotBytes*len(w.merges.points.slots)
+		w.otlp.MemoryBytes() + 4*cap(w.nanos)
 }
 
 // New returns a Handler that stores through appender.
@@ -188,6 +190,7 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, w *worker, a *account, unit ti
 		var err error
 		w.claim.offerWait(ctx)
 		b.Source = SourceOf(ctx)
+		b.Check = max(b.Check, CheckOf(ctx)) // The formats of lines ask for more.
 		if stored, err = h.appender.Append(ctx, h.options.Tenant(ctx), b); err != nil {
 			// The request comes again, and with it what the decoder refused.
 			a.add(series.Refusals{}, stored)
@@ -202,10 +205,11 @@ func (h *Handler) store(ctx *fasthttp.RequestCtx, w *worker, a *account, unit ti
 // fill reads, decompresses and decodes the body into w's batch. A request that Forward takes is
 // added to a, and leaves the batch empty.
 func (h *Handler) fill(ctx *fasthttp.RequestCtx, w *worker, p protocol, e encoding, a *account) error {
-	forced, err := h.forcedLabelsOrWarn(ctx)
+	forced, err := h.forcedLabels(ctx)
 	if err != nil {
 		return err
 	}
+	tellImport(ctx, forced)
 	expected, err := declaredBytes(ctx, h.options.BodyBytesMax)
 	if err != nil {
 		return err

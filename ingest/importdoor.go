@@ -14,21 +14,28 @@ import (
 // ImportText serves samples as they are exposed to scrapers: Prometheus's text
 // format, or OpenMetrics when Content-Type says so.
 func (h *Handler) ImportText(ctx *fasthttp.RequestCtx) {
-	h.importLines(ctx, expositionText, func(w *worker) (lineFormat, error) {
-		o, err := exposition(ctx)
-		if err != nil {
-			return lineFormat{}, err
-		}
-		o.Rules = h.options.LabelRules
-		if o.Labels, err = h.forcedLabels(ctx); err != nil {
-			return lineFormat{}, err
-		}
-		if o.Timestamp, err = h.timestampParam(ctx); err != nil {
-			return lineFormat{}, err
-		}
-		w.text.Begin(o)
-		return lineFormat{decode: w.text.Line, split: splitLines, open: w.text.Open, nanos: &w.text.Nanos}, nil
-	})
+	h.importLines(ctx, expositionText, func(w *worker) (lineFormat, error) { return h.beginText(ctx, w) })
+}
+
+// beginText reads the parameters of a request with text.
+func (h *Handler) beginText(ctx *fasthttp.RequestCtx, w *worker) (lineFormat, error) {
+	o, err := exposition(ctx)
+	if err != nil {
+		return lineFormat{}, err
+	}
+	o.Rules = h.options.LabelRules
+	if o.Labels, err = h.forcedLabels(ctx); err != nil {
+		return lineFormat{}, err
+	}
+	if o.Timestamp, err = h.timestampParam(ctx); err != nil {
+		return lineFormat{}, err
+	}
+	w.text.Begin(o)
+	f := lineFormat{decode: w.text.Line, split: splitLines, open: w.text.Open, comments: true}
+	if o.OpenMetrics {
+		f.nanos = &w.text.Nanos
+	}
+	return f, nil
 }
 
 // ImportLines serves series as JSON, one a line, as the export writes them.
@@ -50,7 +57,6 @@ func (h *Handler) importLines(ctx *fasthttp.RequestCtx, p protocol, begin func(*
 	a := &account{}
 	err := h.streamed(ctx, a, begin)
 	status, words := h.verdict(ctx, a, err)
-	a.tellMerged(ctx)
 	h.conclude(ctx, p, a, status)
 	replyText(ctx, words)
 }

@@ -38,14 +38,14 @@ func (h *Handler) storeInflux(ctx *fasthttp.RequestCtx, a *account) (status int,
 		w.influx.Begin(o)
 		w.influx.Strings = 0
 		return lineFormat{
-			decode: w.influx.Line, split: influx.Split, open: never, warn: warnInflux, nanos: &w.influx.Nanos, unit: o.Precision.Unit(),
+			decode: w.influx.Line, split: influx.Split, open: never, warn: warnInflux, comments: true,
+			nanos: &w.influx.Nanos, unit: o.Precision.Unit(),
 		}, nil
 	})
 	status, words = h.verdict(ctx, a, err)
 	if err == nil && !a.faultless() {
 		words = "partial write: " + words // by which senders know not to repeat it
 	}
-	a.tellMerged(ctx)
 	return status, words
 }
 
@@ -56,15 +56,16 @@ func warnInflux(ctx *fasthttp.RequestCtx, w *worker) {
 		say("string fields were skipped, because a sample is a number")
 	}
 	w.influx.Changed.Warn(say)
-	if policy := ctx.QueryArgs().Peek("rp"); len(policy) > 0 && string(policy) != influx.DefaultPolicy {
-		say("the retention policy in rp has no effect, so the policies of a database mix: write to db=DATABASE/POLICY to keep them apart")
-	}
 }
 
 // influxOptions reads the parameters of a write.
 func (h *Handler) influxOptions(ctx *fasthttp.RequestCtx) (influx.Options, error) {
 	args := ctx.QueryArgs()
-	o := influx.Options{Database: string(args.Peek("db")), Now: h.options.Now().UnixMilli(), Rules: h.options.LabelRules}
+	now := h.options.Now()
+	o := influx.Options{
+		Database: string(args.Peek("db")), Policy: string(args.Peek("rp")), Rules: h.options.LabelRules,
+		Now: now.UnixMilli(), NowNanos: int32(now.Nanosecond() % 1e6),
+	}
 	if o.Database == "" {
 		o.Database = string(args.Peek("bucket"))
 	}

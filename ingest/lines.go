@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"slices"
 
@@ -116,6 +117,9 @@ func (r *lineReader) next() (line []byte, number int, ok bool) {
 	}
 }
 
+// ends reports whether the line that was taken last has a line feed.
+func (r *lineReader) ends() bool { return r.buf[r.at-1] == '\n' }
+
 // skipEmpty takes the empty lines that come next. A short body may unpack to a great many.
 func (r *lineReader) skipEmpty() {
 	start := r.at
@@ -132,4 +136,21 @@ func (r *lineReader) untake(line []byte, number int) {
 		r.at = r.last + bytes.IndexByte(r.buf[r.last:], '\n') + 1
 		r.number = number + 1
 	}
+}
+
+var errOneComment = errors.New("the whole body is one comment, so it has no sample: " +
+	"curl -d removes the line ends of a file, and \\n in single quotes is no line end; send a file with curl --data-binary @FILE")
+
+// hidesLines reports whether the only line of a body is a comment that may have swallowed samples.
+// Ends says that it has a line feed.
+func hidesLines(line []byte, ends bool) bool {
+	comment, is := bytes.CutPrefix(bytes.TrimSpace(line), []byte("#"))
+	if !is || ends && !bytes.Contains(comment, []byte(`\n`)) {
+		return false
+	}
+	// These two have no free text. OpenMetrics ends an empty page with EOF.
+	words := bytes.Fields(comment[:min(len(comment), lineErrorBytes)])
+	isEOF := len(words) == 1 && string(words[0]) == "EOF"
+	isType := len(words) == 3 && string(words[0]) == "TYPE"
+	return !isEOF && !isType
 }

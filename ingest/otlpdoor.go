@@ -132,7 +132,7 @@ func (h *Handler) storeAdded(ctx *fasthttp.RequestCtx, w *worker) error {
 
 // fillOTLP reads, decompresses and decodes the body into w's batch.
 func (h *Handler) fillOTLP(ctx *fasthttp.RequestCtx, w *worker, asJSON bool, a *account) error {
-	forced, err := h.forcedLabelsOrWarn(ctx)
+	forced, err := h.forcedLabels(ctx)
 	if err != nil {
 		return err
 	}

@@ -27,9 +27,10 @@ func (h *Handler) Routes() (all []api.Route) {
 	write("POST", h.Influx2, replyInflux, "/api/v2/write", "/influx/api/v2/write")
 	write("POST", h.Influx3, replyInflux, "/api/v3/write_lp")
 	write("GET POST", h.InfluxQuery, nil, "/query", "/influx/query")
-	write("POST", importing(h.ImportText), nil, "/api/v1/import/prometheus")
-	write("POST", importing(h.ImportLines), nil, "/api/v1/import")
-	write("POST", importing(h.ImportCSV), nil, "/api/v1/import/csv")
+	write("POST PUT", importing(h.ImportText), nil, "/api/v1/import/prometheus")
+	write("POST PUT", importing(h.Push), nil, pushPath+"*")
+	write("POST PUT", importing(h.ImportLines), nil, "/api/v1/import")
+	write("POST PUT", importing(h.ImportCSV), nil, "/api/v1/import/csv")
 	// Scripts for VictoriaMetrics call this after they have written history. Here the write itself outdates cached results.
 	reset := api.Route{Needs: api.Write, Runs: api.Here, Foreign: true}.ForRestricted()
 	all = append(all, reset.On("GET POST", "/internal/resetRollupResultCache", func(*fasthttp.RequestCtx) {}))

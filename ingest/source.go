@@ -24,3 +24,18 @@ func SourceOf(ctx context.Context) series.Source {
 	}
 	return series.FromClient
 }
+
+// CheckOf returns how the samples of a request of remote write or OTLP are checked for duplicates.
+func CheckOf(ctx context.Context) series.Check {
+	q, ok := ctx.(*fasthttp.RequestCtx)
+	if !ok { // Another node has passed on the request of an HA pair.
+		return series.CheckNewest
+	}
+	switch kind := q.Request.Header.Peek(remotewrite.HeaderImport); {
+	case string(kind) == remotewrite.ImportChecked:
+		return series.CheckStored
+	case len(kind) > 0, len(q.Request.Header.Peek(remotewrite.HeaderForwardedBy)) > 0:
+		return series.CheckNone
+	}
+	return series.CheckNewest
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/valyala/fasthttp"
+	"github.com/zeebo/xxh3"
 
 	"github.com/varve-db/varve/series"
 )
@@ -25,7 +26,9 @@ type lineFormat struct {
 	warn func(*fasthttp.RequestCtx, *worker)
 	// rows means that decode counts lines, empty ones too, which mean nothing otherwise.
 	rows bool
-	// nanos is what the time of the last line has lost to become milliseconds. It may be nil.
+	// comments means that a line that begins with # holds no sample.
+	comments bool
+	// nanos is what the time of the last line has lost to become milliseconds. It is nil if the format has no finer times.
 	nanos *int32
 	// unit is that of the timestamps, for timeunit.Refuse.
 	unit time.Duration
@@ -40,7 +43,7 @@ const pieceBatchBytes = 32 << 20
 // streamed carries out a request with a body of lines, in the format that begin
 // returns once it has read the parameters.
 func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*worker) (lineFormat, error)) error {
-	if err := onlyPost(ctx); err != nil {
+	if err := onlyPost(ctx); err != nil && !ctx.IsPut() { // The routes say where PUT is allowed.
 		return err
 	}
 	w := h.workers.Get().(*worker)
@@ -49,10 +52,7 @@ func (h *Handler) streamed(ctx *fasthttp.RequestCtx, a *account, begin func(*wor
 	if err != nil {
 		return err
 	}
-	w.merges.reset()
-	if err = h.stream(ctx, f, w, a); err == nil {
-		a.merged = w.merges.lost
-	}
+	err = h.stream(ctx, f, w, a)
 	if f.warn != nil {
 		f.warn(ctx, w)
 	}
@@ -139,11 +139,15 @@ func (h *Handler) storePiece(ctx *fasthttp.RequestCtx, f lineFormat, w *worker, 
 		if err != nil {
 			return unreadable(err)
 		}
+		if f.nanos != nil {
+			h.spreader.Spread(&w.batch, w.nanos, xxh3.HashString(h.TenantName(ctx)))
+		}
 		h.metrics.decodeSeconds.Observe(h.options.Now().Sub(start).Seconds())
 		w.claim.resize(int64(w.batch.MemoryBytes()))
 		if err := h.checkCredentials(ctx); err != nil { // A long body may outlast a reload.
 			return err
 		}
+		w.batch.Check = series.CheckStored
 		if err := h.store(ctx, w, a, f.unit); err != nil {
 			return err
 		}
@@ -163,7 +167,7 @@ const openPiecesMax = 2
 // that was read. It reports whether there are more lines.
 func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more bool, err error) {
 	b := &w.batch
-	defer w.merges.compare(b)
+	w.nanos = w.nanos[:0]
 	for pieces := 1; ; {
 		if !f.rows {
 			lines.skipEmpty()
@@ -171,14 +175,14 @@ func decodeLines(f lineFormat, w *worker, lines *lineReader, a *account) (more b
 		line, number, ok := lines.next()
 		switch {
 		case ok:
-			before := endOf(b)
-			if err := f.decode(b, line); err != nil {
+			if f.comments && number == 1 && lines.done() && hidesLines(line, lines.ends()) {
+				a.lines.add(number, errOneComment)
+			} else if err := f.decode(b, line); err != nil {
 				a.lines.add(number, err)
 				lines.untake(line, number)
-			} else if f.nanos != nil {
-				w.merges.add(b, before, *f.nanos)
-			} else {
-				w.merges.add(b, before, 0)
+			}
+			for f.nanos != nil && len(w.nanos) < len(b.Timestamps) {
+				w.nanos = append(w.nanos, *f.nanos)
 			}
 			if size := int64(b.MemoryBytes()); (size > pieceBatchBytes || size > w.claim.held && !w.claim.stretch(size)) && !f.open() {
 				return true, nil

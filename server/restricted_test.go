@@ -35,6 +35,7 @@ var openToRestricted = strings.Fields(`
 	/api/v1/series /api/v1/labels /api/v1/label/{name}/values /api/v1/metadata /api/v1/export /api/v1/read /federate /api/v1/rules/replay
 	/api/v1/write /api/v1/push /api/prom/push /api/v1/receive /api/v1/otlp/v1/metrics /otlp/v1/metrics /v1/metrics
 	/api/v1/import /api/v1/import/csv /api/v1/import/fit /api/v1/import/prometheus /opentelemetry/v1/metrics /internal/resetRollupResultCache
+	/api/v1/import/prometheus/metrics/*
 	/write /api/v2/write /api/v3/write_lp /influx/write /influx/api/v2/write /query /influx/query`)
 
 // hiddenMark begins every text that team a must not learn. No request contains it.

@@ -63,7 +63,8 @@ func forwarding(b *base, router *route.Router, relabeler *relabel.Relabeler) for
 			return series.Outcome{}, false, nil
 		}
 		request := route.Request{
-			Tenant: id, Version: version, Body: body, Rules: rules, Now: b.node.options.Now(), Source: ingest.SourceOf(ctx),
+			Tenant: id, Version: version, Body: body, Rules: rules, Now: b.node.options.Now(),
+			Source: ingest.SourceOf(ctx), Check: ingest.CheckOf(ctx),
 		}
 		stored, took, err := router.Forward(ctx, request)
 		if errors.Is(err, tenant.ErrTooFast) {

@@ -143,6 +143,9 @@ func (t *Tracker) store(ctx context.Context, r *request, s sieve, acknowledged b
 	if len(w.batch.Rows) == 0 && len(w.batch.Metadata) == 0 {
 		return outcome, nil
 	}
+	if !acknowledged { // Nobody would hear of a refusal of the others, which include the fills.
+		w.batch.Check = ingest.CheckOf(ctx)
+	}
 	stored, err := to.Appender.Append(ctx, id, &w.batch)
 	if err != nil {
 		return stored, err

@@ -5,8 +5,8 @@ import "math/bits"
 // Changes are what InfluxDB would keep of some lines, and a sample cannot.
 type Changes struct {
 	Integers bool // An integer was rounded.
-	Times    bool // A timestamp was cut to milliseconds.
 	Database bool // A tag has replaced the name of the database.
+	Policy   bool // A tag has replaced the name of the retention policy.
 }
 
 // Warn calls say with a sentence for each change.
@@ -14,11 +14,11 @@ func (c Changes) Warn(say func(string)) {
 	if c.Integers {
 		say("integers above 2^53 were rounded, because a sample is a float")
 	}
-	if c.Times {
-		say("timestamps were cut to milliseconds, and a series keeps the greatest value of each millisecond")
-	}
 	if c.Database {
 		say("the name of the database was left out of lines that have a tag db")
+	}
+	if c.Policy {
+		say("the name of the retention policy was left out of lines that have a tag rp")
 	}
 }
 

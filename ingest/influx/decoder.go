@@ -27,10 +27,14 @@ var (
 type Options struct {
 	// Database becomes the label db of lines that have no such tag; empty: none.
 	Database string
+	// Policy is a retention policy. It becomes the label rp of lines that have no such tag, unless it is empty or DefaultPolicy.
+	Policy string
 	// Precision is the unit of the timestamps.
 	Precision Precision
 	// Now is the time, in milliseconds, of lines that have none.
 	Now int64
+	// NowNanos is what Now has lost to become milliseconds.
+	NowNanos int32
 	// Labels are added to every line, in place of tags with their names.
 	Labels []labels.Label
 	// Rules are the limits of label sets.
@@ -52,9 +56,9 @@ type Decoder struct {
 	options  Options
 	given    []tag // of the options
 	database tag   // of the options, or else of the export
+	policy   tag   // of the options
 	export   export
 	simple   bool // the rules allow all that is short
-	now      int64
 
 	measurement []byte
 	tags        []tag // in order of name; those of the options included
@@ -75,8 +79,11 @@ type field struct {
 	value float64
 }
 
-// databaseLabel is the label that names the database.
-const databaseLabel = "db"
+// The labels that name the database and the retention policy.
+const (
+	databaseLabel = "db"
+	policyLabel   = "rp"
+)
 
 // Begin makes o the options of the lines that follow.
 func (d *Decoder) Begin(o Options) {
@@ -84,7 +91,10 @@ func (d *Decoder) Begin(o Options) {
 	d.Changed, d.Guessed, d.export = Changes{}, false, export{}
 	d.options, d.given = o, d.given[:0]
 	d.simple = o.Rules.NameBytesMax >= shortBytes && o.Rules.ValueBytesMax >= shortBytes && o.Rules.BytesMax >= 2*shortBytes*o.Rules.LabelsMax
-	d.now = o.Precision.round(o.Now)
+	if o.Policy == DefaultPolicy {
+		o.Policy = ""
+	}
+	d.policy = newTag([]byte(policyLabel), []byte(o.Policy))
 	d.database = newTag([]byte(databaseLabel), []byte(o.Database))
 	for _, l := range o.Labels {
 		d.given = append(d.given, newTag([]byte(l.Name), []byte(l.Value)))
@@ -290,15 +300,14 @@ func (d *Decoder) number(b []byte) (float64, bool) {
 func (d *Decoder) timestamp(b []byte) (int64, error) {
 	b = bytes.Trim(b, " \t\r")
 	if len(b) == 0 {
-		d.Nanos = 0
-		return d.now, nil
+		d.Nanos = d.options.NowNanos
+		return d.options.Now, nil
 	}
 	t, ok := decimal.Int(b)
 	if ok {
 		unit := d.options.Precision.unitOf(t)
 		d.Guessed = d.Guessed || d.options.Precision.unstated && !unit.unstated
 		d.Nanos = unit.cutNanos(t)
-		d.Changed.Times = d.Changed.Times || d.Nanos != 0
 		t, ok = unit.toMillis(t)
 	}
 	if !ok {

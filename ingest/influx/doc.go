@@ -5,7 +5,7 @@
 //
 // Promise: a field becomes the series {__name__="measurement_field", tags...},
 // the field alone naming it where the measurement is empty; a label db names the
-// database unless a tag of that name does. The comments of an export name the
+// database unless a tag of that name does, and so does rp a retention policy. The comments of an export name the
 // database and the retention policy (export.go). Numbers, also in quotes, and truth values
 // are samples; other strings are left out. A line that is not of the protocol is an error and adds
 // nothing; a series that breaks a rule is counted in Batch.Refused. Nothing is

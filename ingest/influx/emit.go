@@ -82,12 +82,11 @@ func (d *Decoder) completeTags() {
 		})
 		d.tags = append(d.tags, d.given...)
 	}
-	if len(d.database.value) > 0 {
-		if i := d.indexOfTag(databaseLabel); i < 0 {
-			d.tags = append(d.tags, d.database)
-		} else if !bytes.Equal(d.tags[i].value, d.database.value) {
-			d.Changed.Database = true
-		}
+	if len(d.database.value) > 0 && !d.addUnlessTagged(&d.database) {
+		d.Changed.Database = true
+	}
+	if len(d.policy.value) > 0 && !d.addUnlessTagged(&d.policy) {
+		d.Changed.Policy = true
 	}
 	if len(d.tags) > fewTags { // one by one they would take the square of their number
 		slices.SortStableFunc(d.tags, func(a, b tag) int {
@@ -103,6 +102,17 @@ func (d *Decoder) completeTags() {
 		}
 		d.tags[j] = t
 	}
+}
+
+// addUnlessTagged adds a tag unless the line has one of its name. It reports whether the line has its value afterwards.
+func (d *Decoder) addUnlessTagged(t *tag) bool {
+	for i := range d.tags {
+		if bytes.Equal(d.tags[i].name, t.name) {
+			return bytes.Equal(d.tags[i].value, t.value)
+		}
+	}
+	d.tags = append(d.tags, *t)
+	return true
 }
 
 func (t *tag) before(other *tag) bool {
@@ -133,7 +143,7 @@ func (d *Decoder) inspectTags() (size, before int, simple bool) {
 		simple = simple && isASCII(g.name) && isASCII(g.value)
 	}
 	roomForName := size+len(series.MetricName)+shortBytes <= d.options.Rules.BytesMax
-	return size, before, simple && roomForName && isASCII(d.database.value)
+	return size, before, simple && roomForName && isASCII(d.database.value) && isASCII(d.policy.value)
 }
 
 // emitEncoded adds the rows of tags that need no further check. They are encoded

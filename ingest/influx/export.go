@@ -108,7 +108,7 @@ func (d *Decoder) keepApart() error {
 	if e.renamed {
 		e.renamed = false
 		d.database.value = []byte(e.context.String())
-		e.policy = newTag([]byte("rp"), []byte(e.context.Policy))
+		e.policy = newTag([]byte(policyLabel), []byte(e.context.Policy))
 	}
 	if e.context == (Context{}) {
 		return nil

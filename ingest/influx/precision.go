@@ -101,11 +101,3 @@ func (p Precision) cutNanos(t int64) int32 {
 	}
 	return int32(t % 1e6)
 }
-
-// round rounds ms, a time in milliseconds, down to the unit.
-func (p Precision) round(ms int64) int64 {
-	if p.millis > 1 {
-		ms -= ms % p.millis
-	}
-	return ms
-}

@@ -26,6 +26,7 @@ type Request struct {
 	Rules   series.LabelRules
 	Now     time.Time
 	Source  series.Source
+	Check   series.Check
 }
 
 // labelGrowth is about how many times longer the series of version 2 are with their labels spelled out.
@@ -45,6 +46,7 @@ func (r *Router) Forward(ctx context.Context, q Request) (outcome series.Outcome
 	w := r.begin(t.Name, form(q.Version))
 	defer r.end(w)
 	w.head.source = q.Source
+	w.head.check = q.Check
 	w.body = q.Body
 	if w.head.form == formVersion2 {
 		w.symbols = q.Body[:w.cutter.SymbolBytes(q.Body)]

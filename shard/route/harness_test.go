@@ -208,7 +208,7 @@ func (n *node) forward(ctx *fasthttp.RequestCtx, body ingest.Body) (ingest.Recei
 	if n.single(n.Newest()) {
 		return ingest.Receipt{}, false, nil
 	}
-	outcome, took, err := n.Forward(ctx, Request{Version: body.Version, Body: body.Plain, Now: testNow})
+	outcome, took, err := n.Forward(ctx, Request{Version: body.Version, Body: body.Plain, Now: testNow, Check: ingest.CheckOf(ctx)})
 	if took {
 		n.forwarded.Add(1)
 	}

@@ -119,6 +119,7 @@ func (r *Router) Append(ctx context.Context, id series.TenantID, b *series.Batch
 	w := r.begin(t.Name, formRows)
 	defer r.end(w)
 	w.head.source = b.Source
+	w.head.check = b.Check
 	w.addBatch(b)
 	err = r.deliver(ctx, w)
 	// Nobody repeats a scrape or a rule. A tenant had one owner before its layout changed, which has stored nothing.
@@ -207,5 +208,9 @@ func (r *Router) send(ctx context.Context, version uint64, w *write, p *part) (s
 func (r *Router) call(ctx context.Context, version uint64, h head, p *part) (series.Outcome, error) {
 	p.packed = appendPart(p.packed[:0], h, p.plain)
 	reply, err := methodWrite.Ask(ctx, call.Under(version, r.options.Caller.Leader), p.shard, p.packed)
+	if h.check != series.CheckNone && lacksChecks(err) {
+		h.check = series.CheckNone
+		return r.call(ctx, version, h, p)
+	}
 	return reply.outcome(), err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/s2"
 
@@ -61,16 +62,27 @@ type head struct {
 	form   form
 	tenant string
 	source series.Source
+	check  series.Check
 }
 
-// sourceShift is where the source lies in the byte of the form.
-const sourceShift = 4
+// Where the check and the source lie in the byte of the form. The form and the check have two bits each.
+const (
+	checkShift  = 2
+	sourceShift = 4
+	twoBits     = 3
+)
+
+// lacksChecks reports whether a leader of release 0.9.0 has taken a check for a part of the form. It has stored nothing.
+func lacksChecks(err error) bool {
+	return err != nil && strings.Contains(err.Error(), errCorrupt.Error()+": it has the form ")
+}
 
 // appendPart appends the body of a call of methodWrite:
 //
-//	u8 source << 4 | form, u8 length of the tenant's name, the name, the series as one block of S2
+//	u8 source << 4 | check << 2 | form, u8 length of the tenant's name, the name, the series as one block of S2
 func appendPart(dst []byte, h head, plain []byte) []byte {
-	dst = append(append(dst, byte(h.source)<<sourceShift|byte(h.form), byte(len(h.tenant))), h.tenant...)
+	dst = append(dst, byte(h.source)<<sourceShift|byte(h.check)<<checkShift|byte(h.form), byte(len(h.tenant)))
+	dst = append(dst, h.tenant...)
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(plain)))
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], plain))]
 }
@@ -80,7 +92,10 @@ func (r *Router) serveWrite(ctx context.Context, version uint64, part []byte) (n
 		return none, fmt.Errorf("%w: it is cut short", errCorrupt)
 	}
 	end := 2 + int(part[1])
-	h := head{form(part[0] & (1<<sourceShift - 1)), string(part[2:end]), series.Source(part[0] >> sourceShift)}
+	h := head{
+		form: form(part[0] & twoBits), tenant: string(part[2:end]),
+		source: series.Source(part[0] >> sourceShift), check: series.Check(part[0] >> checkShift & twoBits),
+	}
 	if h.source.Base() > series.FromLocal {
 		return none, fmt.Errorf("%w: it has the source %d", errCorrupt, h.source)
 	}
@@ -123,6 +138,7 @@ func (r *Router) land(ctx context.Context, version uint64, h head, body []byte, 
 		body = l.plain
 	}
 	l.batch.Source = h.source
+	l.batch.Check = h.check
 	l.batch.Recognize(r.options.Store.Recognize(t.ID))
 	if err := l.decode(h.form, body); err != nil {
 		return none, err

@@ -180,7 +180,7 @@ func (w *write) sum() (sum series.Outcome, refused []series.Refusals) {
 }
 
 // inOrder merges the refusals of shards as one database would have met them in b. It judges the times
-// of all rows first, and then their series. So each reason names the same first series.
+// of all rows first, then their series, and last their values. So each reason names the same first series.
 func inOrder(lists []series.Refusals, b *series.Batch) (merged series.Refusals) {
 	if len(lists) == 1 {
 		return lists[0]
@@ -201,10 +201,14 @@ func inOrder(lists []series.Refusals, b *series.Batch) (merged series.Refusals) 
 		}
 	}
 	stage := func(r series.Refusal) int {
-		if r.Reason == series.ReasonTooOld || r.Reason == series.ReasonTooFarAhead || r.Reason == series.ReasonDownsampled {
+		switch r.Reason {
+		case series.ReasonTooOld, series.ReasonTooFarAhead, series.ReasonDownsampled:
 			return 0
+		case series.ReasonDuplicate:
+			return 2
+		default:
+			return 1
 		}
-		return 1
 	}
 	slices.SortStableFunc(all, func(x, y series.Refusal) int { return cmp.Or(stage(x)-stage(y), rows[x.Series]-rows[y.Series]) })
 	for _, r := range all {
