@@ -12,7 +12,7 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
-// A server keeps one sample for each series and millisecond, and confirms all that it gets. So an import
+// A server keeps one sample for each series and millisecond, and confirms a sample that replaces a smaller one. So an import
 // finds the samples that meet, in two passes:
 //
 //  1. While a source is read, watch keeps each series' range of times. A sample outside its range meets

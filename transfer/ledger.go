@@ -127,6 +127,7 @@ func (l *ledger) close() {
 type meetings struct {
 	samples, histograms int // all of them
 	conflicts           int // those whose value is gone
+	contested           int // those at times that have a conflict; a server may have refused them
 	example             string
 	at                  int64 // the time of the example
 }
@@ -136,11 +137,18 @@ func (l *ledger) count(ctx context.Context) (m meetings, err error) {
 	runs, err := l.openRuns()
 	var last entry
 	named := false
+	repeats, conflicting := 0, false // at the time of last
 	for n := 0; err == nil && len(runs) > 0; n++ {
 		e := runs[0].at
 		if n > 0 && e.meets(last) {
 			m.histograms += int(last.series & 1)
 			m.samples += int(1 - last.series&1)
+			repeats++
+			conflicting = conflicting || e != last
+			if conflicting {
+				m.contested += repeats
+				repeats = 0
+			}
 			if e != last {
 				m.conflicts++
 				if !named && (m.example == "" || l.names[e.series|1] != nil) {
@@ -148,6 +156,8 @@ func (l *ledger) count(ctx context.Context) (m meetings, err error) {
 					m.at = e.t
 				}
 			}
+		} else {
+			repeats, conflicting = 0, false
 		}
 		last = e
 		err = runs.advance()

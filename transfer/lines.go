@@ -14,6 +14,7 @@ import (
 
 	"github.com/varve-db/varve/ingest/csv"
 	"github.com/varve-db/varve/ingest/influx"
+	"github.com/varve-db/varve/ingest/millis"
 	"github.com/varve-db/varve/ingest/text"
 	"github.com/varve-db/varve/ingest/timeunit"
 	"github.com/varve-db/varve/internal/intake"
@@ -71,6 +72,8 @@ type lines struct {
 	guessed *bool
 	// nanos is what the time of the last line has lost; nil: the format has only milliseconds.
 	nanos *int32
+	// spreader gives each point a millisecond of its own; nil: the report counts the points that share one as lost.
+	spreader *millis.Spreader
 	// fine is that of the part.
 	fine *fineTimes
 	// repeatedHour counts the lines whose time the clock shows twice; nil: the format has no local times.
@@ -119,7 +122,7 @@ func (f Format) lines(o LineOptions) (lines, error) {
 		// The lines are ordered because a string may hold ends of lines.
 		return lines{
 			decode: d.line, split: influx.Split, ordered: true, strings: &d.Strings, influx: &d, nanos: &d.Nanos,
-			unit: precision.Unit(), guessed: &d.Guessed,
+			unit: precision.Unit(), guessed: &d.Guessed, spreader: new(millis.Spreader),
 		}, nil
 	}
 	return lines{}, fmt.Errorf("unknown format %q", f)
@@ -353,7 +356,7 @@ func (l lines) scanner(in io.Reader) *bufio.Scanner {
 
 // read decodes lines and sends what they hold.
 func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
-	pack := &packer{to: to, packed: l.fine, unit: l.unit}
+	pack := &packer{to: to, packed: l.fine, unit: l.unit, spreader: l.spreader}
 	var b series.Batch
 	if l.piped {
 		in = l.paced(in, pack, &b)
@@ -399,6 +402,9 @@ func (l lines) read(ctx context.Context, in io.Reader, to Sink) error {
 
 // moveOn packs what was decoded.
 func moveOn(pack *packer, b *series.Batch) error {
+	if pack.spreader != nil {
+		pack.spreader.Spread(b, pack.decoded.nanos, 0)
+	}
 	timeunit.Refuse(b, pack.unit, &b.Refused)
 	if err := pack.repack(b); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
 
+	"github.com/varve-db/varve/ingest/millis"
 	"github.com/varve-db/varve/series"
 )
 
@@ -26,6 +27,8 @@ type packer struct {
 	labels series.Labels // of the series at hand
 	open   bool          // it has a row in the batch
 	weight int
+
+	spreader *millis.Spreader // see lines.spreader
 
 	decoded fineTimes  // of the batch that repack gets
 	packed  *fineTimes // of batch; it may be nil

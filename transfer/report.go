@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/varve-db/varve/series"
 )
 
 // Report says what an import did.
@@ -160,8 +162,13 @@ func (c *counts) retry() {
 func (c *counts) wrote(q request, written [3]int, a answered) {
 	c.confirm(q.hours, written)
 	missing := q.samples + q.histograms + q.exemplars - written[0] - written[1] - written[2]
+	stored := written != [3]int{}
 	for _, l := range a.losses(missing) {
 		c.lose(l)
+		if l.Reason == string(series.ReasonDuplicate) { // The server has a sample of that series and time.
+			missing -= l.N
+			stored = true
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -169,7 +176,7 @@ func (c *counts) wrote(q request, written [3]int, a answered) {
 	c.r.Histograms += written[1]
 	c.r.Exemplars += written[2]
 	c.refused = c.refused || missing > 0
-	if written != [3]int{} {
+	if stored {
 		c.countSeries(q.series, missing)
 	}
 }
@@ -221,10 +228,29 @@ func (c *counts) met(m meetings) {
 	c.lose(Loss{Reason: reasonConflict, N: m.conflicts, Example: conflictRule + m.example})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.r.Samples = max(c.r.Samples-m.samples, 0)
-	c.r.Histograms = max(c.r.Histograms-m.histograms, 0)
+	// The server has refused those losers that came after their winner. They must count once.
+	twice := c.takeDuplicatesLocked(m.contested)
+	floats := min(twice, m.samples)
+	c.r.Samples = max(c.r.Samples-m.samples+floats, 0)
+	c.r.Histograms = max(c.r.Histograms-m.histograms+twice-floats, 0)
 	c.r.Repeated = m.samples + m.histograms - m.conflicts
 	c.r.SamplesMore = c.refused && m.samples+m.histograms > 0 // The server does not say which samples it has refused.
+}
+
+// takeDuplicatesLocked takes up to n of the server's refusals of duplicates out of the report, and returns how many.
+func (c *counts) takeDuplicatesLocked(n int) int {
+	i := slices.IndexFunc(c.r.Lost, func(l Loss) bool { return l.Reason == string(series.ReasonDuplicate) })
+	if i < 0 {
+		return 0
+	}
+	n = min(n, c.r.Lost[i].N)
+	c.r.Lost[i].N -= n
+	if c.r.Lost[i].N == 0 {
+		c.r.Lost = slices.Delete(c.r.Lost, i, i+1)
+	} else if n > 0 {
+		c.refused = true // Some samples have lost to stored ones, and the server does not say which.
+	}
+	return n
 }
 
 func (c *counts) lose(l Loss) {

@@ -94,10 +94,10 @@ func TestImportOfOtherFormatsDoesNotWarnOfExternalLabels(t *testing.T) {
 	}
 }
 
-func TestImportSaysThatStoredSamplesWereNotCompared(t *testing.T) {
+func TestImportSaysThatItMayHaveReplacedStoredSamples(t *testing.T) {
 	url := "--url=" + serveVarve(t)
 	at := time.Now().Add(-time.Hour).UnixMilli()
-	for _, c := range []struct{ sample, want string }{{"a 2", ""}, {"b 2", ""}, {"a 1", "such as a. Stored samples"}} {
+	for _, c := range []struct{ sample, want string }{{"a 2", ""}, {"b 2", ""}, {"a 3", "such as a. The report does not count"}} {
 		out, err := importInto(t, fmt.Sprintln(c.sample, at), "text", "-", url)
 		if err != nil || strings.Contains(out, "unchecked") != (c.want != "") || !strings.Contains(out, c.want) {
 			t.Errorf("%s: %s, %v", c.sample, out, err)

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -42,31 +41,51 @@ func TestImportsCountPointsWithinAMillisecond(t *testing.T) {
 			}
 		}
 	}
-	lines := points("hit n=1 %d%04d00000\n")
-	check(errLost)(importInto(t, "", "influx", fileWithText(t, "a.lp", lines), url))
-	check(nil)(importInto(t, lines, "influx", "-", url, "--keep-greatest"))
-	check(errLost)(importInto(t, lines+"nonsense\n", "influx", "-", url, "--keep-greatest"))
 	check(errLost)(importInto(t, points("om 1 %d.%04d\n"), "openmetrics", "-", url))
+	check(errLost)(importInto(t, points("om 1 %d.%04d\n")+"nonsense\n", "openmetrics", "-", url, "--keep-greatest"))
 	check(nil)(importTable(t, nil, fileWithText(t, "a.csv", points("%d.%04d,1\n")), url, "--format=1:time:unix_s,2:metric:v", "--keep-greatest"))
+}
 
-	lastDigit := regexp.MustCompile(`\d\n`) // It becomes the value.
-	for _, c := range []struct{ path, kind, body string }{
-		{"/write", "text/plain", lines},
-		{"/api/v1/import/prometheus", "application/openmetrics-text", points("om 1 %d.%04d\n") + "# EOF\n"},
-		{"/api/v1/import/csv?format=1:time:unix_s,2:metric:v", "text/csv", points("%d.%04d,1\n")},
-		{"/api/v1/import/csv?format=1:time:unix_s,2:metric:w", "text/csv", lastDigit.ReplaceAllString(points("%d.%04d\n"), ",$0")},
-	} {
-		reply, err := http.Post(address+c.path, c.kind, strings.NewReader(c.body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		reply.Body.Close()
-		if reply.StatusCode != http.StatusNoContent || !strings.Contains(fmt.Sprint(reply.Header), "8000 samples (same_millisecond)") {
-			t.Errorf("%s: %v", c.path, reply)
+func TestAnImportOfLineProtocolKeepsPointsWithinAMillisecond(t *testing.T) {
+	address := serveVarve(t)
+	second := time.Now().Unix() - 3600
+	var lines strings.Builder
+	for i := range 12_000 { // Three points share every fourth millisecond.
+		fmt.Fprintf(&lines, "hit n=%d %d\n", i%7, second*1e9+int64(i/3*4e6+i%3))
+	}
+	for _, source := range []string{fileWithText(t, "a.lp", lines.String()), "-"} {
+		out, err := importInto(t, lines.String(), "influx", source, "--url="+address)
+		if err != nil || !strings.Contains(out, "samples     12000\n") {
+			t.Errorf("%v\n%s", err, out)
 		}
 	}
-	if got := answerOf(t, address, "/api/v1/status/refused"); !strings.Contains(got, "same_millisecond") {
-		t.Errorf("refused: %s", got)
+	if got := answerOf(t, address, "/api/v1/query?query=count_over_time(hit_n[2h])"); !strings.Contains(got, `"12000"`) {
+		t.Error(got)
+	}
+}
+
+func TestAnImportCountsEachLoserOnce(t *testing.T) {
+	url := "--url=" + serveVarve(t)
+	at := time.Now().Add(-time.Hour).UnixMilli()
+	for _, c := range []struct {
+		values []int
+		flag   string
+		want   error
+		report string
+	}{
+		{[]int{950, 9, 9}, "--gap", errLost, `(?s)samples     1\n.*\n  lost        1 \(conflicting_values\)[^\n]*\n$`},
+		{[]int{950}, "--gap", nil, "lost        nothing"},
+		{[]int{9}, "--gap", errLost, `(?s)series      1\n  samples     0\n.*lost        1 \(duplicate\).*varve correct`},
+		{[]int{9}, "--keep-greatest", nil, "lost        nothing"},
+	} {
+		var text strings.Builder
+		for _, v := range c.values {
+			fmt.Fprintln(&text, "meter", v, at)
+		}
+		out, err := importInto(t, text.String(), "text", "-", url, c.flag)
+		if !errors.Is(err, c.want) || !regexp.MustCompile(c.report).MatchString(out) {
+			t.Errorf("%v with %s: %v\n%s", c.values, c.flag, err, out)
+		}
 	}
 }
 
