@@ -34,6 +34,8 @@ type Target struct {
 	Retries int
 	// OfRules has the server store the samples like results of rules, without its write_relabel_configs.
 	OfRules bool
+	// RefusesDuplicates has the server refuse the samples that lose to a stored value. It has no effect with OfRules.
+	RefusesDuplicates bool
 	// Sleep pauses; default: it waits for as long.
 	Sleep func(ctx context.Context, d time.Duration) error
 }
@@ -165,9 +167,13 @@ func (t *Target) once(ctx context.Context, body []byte) (a answered, err error) 
 		return a, err
 	}
 	q.Header.Set("Content-Type", "application/x-protobuf;proto=io.prometheus.write.v2.Request")
-	q.Header.Set(remotewrite.HeaderImport, "true")
-	if t.OfRules {
+	switch {
+	case t.OfRules:
 		q.Header.Set(remotewrite.HeaderImport, "rules")
+	case t.RefusesDuplicates:
+		q.Header.Set(remotewrite.HeaderImport, remotewrite.ImportChecked)
+	default:
+		q.Header.Set(remotewrite.HeaderImport, "true")
 	}
 	q.Header.Set("Content-Encoding", "snappy")
 	q.Header.Set("X-Prometheus-Remote-Write-Version", "2.0.0")

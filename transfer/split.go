@@ -53,8 +53,7 @@ func (r *Relabelled) NoteStored(ctx context.Context, to *Target) {
 
 // Unchecked says, after an import, what the report cannot know of samples that were stored before it. It is empty if none can matter.
 func (r *Relabelled) Unchecked() string {
-	const rest = ". Stored samples, also those of an earlier run, were not compared: " +
-		"where one has the series and time of an imported sample, only the greater value is kept"
+	const rest = ". The report does not count stored samples that a greater imported value has replaced"
 	switch {
 	case r.stored == nil:
 		return "the server did not say which metrics it had, so it was not checked whether live series continue the imported ones" + rest

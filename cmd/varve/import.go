@@ -36,11 +36,13 @@ const importHelp = `Copy history into a server.
 The file name - stands for standard input.
 
 With --state=FILE, running the same command again resumes an interrupted import.
-Duplicate samples do no harm. If any data of the source is missing afterwards, the
+Samples that are stored already do no harm. If any data of the source is missing afterwards, the
 command says what and why, and exits with 1. The report warns of a
 label that all imported series share and stored ones lack, such as an external label.
 It prints the varve correct that joins a history with live series that have other labels.
-A series keeps one value for each millisecond: --keep-greatest accepts that loss.
+A series keeps the greatest value for each millisecond, so a sample that is less than
+a stored one is lost as a duplicate. --keep-greatest accepts that loss, and varve correct
+replaces stored values.
 If the server is near its retention.size, the command waits for compaction at its
 end, and reports the samples that do not fit as lost.
 
@@ -178,6 +180,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	i.options.Progress = i.progress
 	i.options.Fit = true
 	to := &transfer.Target{URL: strings.TrimSuffix(i.url, "/"), HTTP: client, Retries: i.retries, OfRules: transfer.IsBackfill(from)}
+	to.RefusesDuplicates = !i.options.KeepGreatest
 	relabelled, err := transfer.DropLabels(from, i.labels.drop)
 	if err != nil {
 		return fmt.Errorf("%w: --drop-label: %w", errUsage, err)
