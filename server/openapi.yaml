@@ -52,6 +52,7 @@ paths:
         - {$ref: '#/components/parameters/tenant'}
         - {$ref: '#/components/parameters/extraLabel'}
         - {name: db, in: query, schema: {type: string}, description: Becomes the label db., example: telegraf}
+        - {name: rp, in: query, schema: {type: string}, description: 'Becomes the label rp, unless it is autogen.'}
         - {name: bucket, in: query, schema: {type: string}, description: The same for version 2.}
         - {name: precision, in: query, schema: {type: string, enum: [ns, us, ms, s, m, h], default: ns}, description: Unit of the timestamps.}
       requestBody: {required: true, content: {text/plain: {schema: {type: string}, example: 'cpu,host=h1 usage_user=1.5 1700000000000000000'}}}
@@ -95,7 +96,7 @@ paths:
     post: *influxquery
   /influx/query: {get: *influxquery, post: *influxquery}
   /api/v1/import/prometheus:
-    post:
+    post: &importtext
       tags: [write]
       summary: Metrics as they are exposed to scrapers, Prometheus's text format or OpenMetrics
       x-example: 'curl --data-binary ''up 1'' ''http://127.0.0.1:7480/api/v1/import/prometheus?extra_label=job=node'''
@@ -105,8 +106,24 @@ paths:
         - {name: timestamp, in: query, schema: {type: integer}, description: 'Milliseconds: the time of samples that have none, instead of now.'}
       requestBody: {required: true, content: {text/plain: {schema: {type: string}, example: 'up{job="node"} 1'}, application/openmetrics-text: {schema: {type: string}}}}
       responses: *stored
+    put: *importtext
+  /api/v1/import/prometheus/metrics/{labels}:
+    x-route: /api/v1/import/prometheus/metrics/*
+    parameters: [{name: labels, in: path, required: true, schema: {type: string}, description: 'Names and values of labels for every series, separated by slashes.', example: job/backup}]
+    post: &push
+      tags: [write]
+      summary: The same for the clients of a Pushgateway
+      x-example: 'curl --data-binary ''backup_ok 1'' http://127.0.0.1:7480/api/v1/import/prometheus/metrics/job/backup'
+      parameters: [{$ref: '#/components/parameters/tenant'}, {$ref: '#/components/parameters/extraLabel'}]
+      requestBody: {required: true, content: {text/plain: {schema: {type: string}, example: 'backup_ok 1'}}}
+      responses:
+        '200': {description: All of it is on disk.}
+        '400': {$ref: '#/components/responses/Refused'}
+        '429': {$ref: '#/components/responses/Later'}
+        '503': {$ref: '#/components/responses/Later'}
+    put: *push
   /api/v1/import:
-    post:
+    post: &importlines
       tags: [write]
       summary: JSON lines, as VictoriaMetrics and /api/v1/export write them
       x-example: 'curl --data-binary ''{"metric":{"__name__":"up","job":"node"},"values":[1],"timestamps":[1767225600000]}'' http://127.0.0.1:7480/api/v1/import'
@@ -118,8 +135,9 @@ paths:
             schema: {$ref: '#/components/schemas/Line'}
             example: {metric: {__name__: up, job: node}, values: [1, 0.5], timestamps: [1767225600000, 1767225615000]}
       responses: *stored
+    put: *importlines
   /api/v1/import/csv:
-    post:
+    post: &importcsv
       tags: [write]
       summary: Rows of cells, as VictoriaMetrics reads them
       x-example: 'curl --data-binary 1767225600,kitchen,21.5 ''http://127.0.0.1:7480/api/v1/import/csv?format=1:time:unix_s,2:label:room,3:metric:temperature'''
@@ -130,6 +148,7 @@ paths:
         - {name: timestamp, in: query, schema: {type: integer}, description: 'Milliseconds: the time of rows that have none, instead of now.'}
       requestBody: {required: true, content: {text/csv: {schema: {type: string}, example: '1767225600,kitchen,21.5'}}}
       responses: *stored
+    put: *importcsv
   /api/v1/otlp/v1/metrics:
     post: &otlp
       tags: [write]

@@ -64,6 +64,7 @@ var layers = []layer{
 	{path: "ingest/remotewrite", row: 4, step: 1},
 	{path: "ingest/tail", row: 4},
 	{path: "ingest/timeunit", row: 4},
+	{path: "ingest/millis", row: 4, step: 1},
 	{path: "ingest/zeros", row: 4, step: 1},
 	{path: "ingest/relabel", row: 4, step: 1},
 	{path: "ingest/scrape", row: 4, step: 1},

@@ -14,7 +14,7 @@ func NotFound(ctx *fasthttp.RequestCtx) {
 		message += ": a key is at /kv/v1/KEYSPACE/KEY, /kv/v1/KEYSPACE lists keys, and /kv/spaces lists keyspaces. See docs/reference/API.md"
 	case strings.Contains(path, "/metrics/job/") || strings.Contains(path, "/metrics/job@base64/"):
 		// A Pushgateway's client appends this to any URL that it is given.
-		message += ": Varve is not a Pushgateway. POST the same text to /api/v1/import/prometheus?extra_label=job=NAME"
+		message += ": give a Pushgateway's client the URL that ends with /api/v1/import/prometheus"
 	case strings.HasSuffix(path, "/v1/traces") || strings.HasSuffix(path, "/v1/logs"):
 		// An SDK with one endpoint sends all three signals there.
 		message += ": Varve stores only metrics. Send traces and logs elsewhere, or set OTEL_TRACES_EXPORTER=none and OTEL_LOGS_EXPORTER=none"
