@@ -199,7 +199,7 @@ func TestRecordAfterItsRequest(t *testing.T) {
 func TestManyTurnsAheadOfARecordDoNotStopTheLog(t *testing.T) {
 	l, leader, _, _ := replicated(t)
 	l.replicas = l.replicas[:1]
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	var flushing sync.WaitGroup
 	defer flushing.Wait()

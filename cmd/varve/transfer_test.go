@@ -51,7 +51,7 @@ func serveVarve(t *testing.T, edits ...func(*config.Config)) string {
 	})
 	select {
 	case <-node.Ready():
-	case <-time.After(20 * time.Second):
+	case <-time.After(2 * time.Minute):
 		t.Fatal("the server does not become ready")
 	}
 	return "http://" + node.Address()

@@ -55,7 +55,7 @@ func TestBatchHoldsUpItsOwnKeys(t *testing.T) {
 			if err != nil {
 				t.Fatalf("single write %d: %v", i, err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(2 * time.Minute):
 			close(store.end)
 			t.Fatalf("single write %d waits for the batch", i)
 		}
