@@ -30,8 +30,6 @@ type Group struct {
 	// Source is the path of the group's file, or its namespace if it is Stored.
 	Source string
 	Stored bool
-	// OfVmalert says that the text of a Stored group has keys of vmalert, which release 0.6.0 refuses there.
-	OfVmalert bool
 	// Bytes is the text of a Stored group, with its aliases expanded and its labels in each rule.
 	Bytes int
 	// Inputs has an entry for each rule.
@@ -187,12 +185,11 @@ func (p Parser) readInputs(g *Group, e expressions) (err error) {
 
 // Decode reads one group, in YAML or JSON, without checking its rules.
 func Decode(content []byte) (Written, error) {
-	group, _, err := decode(content)
+	group, err := decode(content)
 	return group, err
 }
 
-// decode also reports whether it has excused keys of vmalert.
-func decode(content []byte) (_ Written, excused bool, _ error) {
+func decode(content []byte) (Written, error) {
 	// Grafana and mimirtool send two fields that Prometheus does not have.
 	var sent struct {
 		Written         `yaml:",inline"`
@@ -202,13 +199,13 @@ func decode(content []byte) (_ Written, excused bool, _ error) {
 	}
 	text, err := intake.WholeWithin(content, SentBytesMax)
 	if err != nil {
-		return sent.Written, excused, err
+		return sent.Written, err
 	}
 	if len(text) > GroupBytesMax {
-		return sent.Written, excused, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
+		return sent.Written, fmt.Errorf("the group has %d bytes, more than the %d that are accepted", len(text), GroupBytesMax)
 	}
 	if err := checkKeys(text); err != nil {
-		return sent.Written, excused, err
+		return sent.Written, err
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
@@ -216,7 +213,7 @@ func decode(content []byte) (_ Written, excused bool, _ error) {
 		hideGoTypes(err)
 		var keys map[string]yaml.Node
 		_ = yaml.Unmarshal(text, &keys) // Then err has a complaint that is not excused.
-		if excused = excuseVmalert(err, keys); excused {
+		if excuseVmalert(err, keys) {
 			err = nil
 		}
 	}
@@ -231,7 +228,7 @@ func decode(content []byte) (_ Written, excused bool, _ error) {
 		err = errors.New("source_tenants is not supported: a rule reads its own tenant")
 	}
 	sent.QueryOffset = cmp.Or(sent.QueryOffset, sent.EvaluationDelay)
-	return sent.Written, excused, err
+	return sent.Written, err
 }
 
 // hideGoTypes cuts the declaration of a struct from the errors about unknown fields.
@@ -254,7 +251,7 @@ const sharedBytesMax = 16 << 20
 
 // Group parses and checks a single group of a namespace.
 func (p Parser) Group(namespace string, content []byte) (Group, error) {
-	decoded, excused, err := decode(content)
+	decoded, err := decode(content)
 	if err != nil {
 		return Group{}, err
 	}
@@ -281,7 +278,6 @@ func (p Parser) Group(namespace string, content []byte) (Group, error) {
 		return Group{}, errors.Join(errs...)
 	}
 	groups[0].Stored = true
-	groups[0].OfVmalert = excused
 	groups[0].Bytes = textBytes(decoded) + shared
 	return groups[0], nil
 }
