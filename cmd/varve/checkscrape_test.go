@@ -69,7 +69,7 @@ func TestCheckConfigFindsWhatWouldScrapeNothing(t *testing.T) {
 			t.Errorf("%s: exit %d, %q; want %q", c.file, code, out, c.says)
 		}
 		code, out, errs := call(t, nil, "check-config", "p.yml", "--config.strict")
-		if code != c.strict || !strings.Contains(out+errs, c.says) || strings.Contains(out, ": ok") != (code == exitOK) {
+		if code != c.strict || !strings.Contains(out+errs, c.says) || strings.Contains(out, "p.yml: ok") != (code == exitOK) {
 			t.Errorf("%s, strict: exit %d, %q, %q; want %d, %q", c.file, code, out, errs, c.strict, c.says)
 		}
 	}
