@@ -74,7 +74,7 @@ func TestCheckConfigWarnsOfAPatternWithoutRuleFiles(t *testing.T) {
 
 //test:unraced
 func TestShippedAlerts(t *testing.T) {
-	wantRules(t, 0, "ok (tests: 20)", "test", "testdata/alerts_test.yml")
+	wantRules(t, 0, "ok (tests: 22)", "test", "testdata/alerts_test.yml")
 }
 
 func TestRulesCommandsNeedFiles(t *testing.T) {
