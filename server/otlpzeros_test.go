@@ -102,6 +102,10 @@ func TestOnlySeriesThatBeginGetZeros(t *testing.T) {
 		"an outside total":         {exports: []otlpExport{old.then(-510, 1e6, 0), rerun.then(-490, 1e6+5, 0)}, want: 5},
 		"a restart of a Collector": {exports: []otlpExport{nginx.then(-990, 1e6, 0), restarted.then(-970, 1e6+5, 0)}, want: 5},
 		// The cache of series knows the points by then.
+		"a quick restart": {want: 12, exports: []otlpExport{
+			young.then(-990, 7, 1), young.then(-980, 7, 1), young.then(-970, 7, 1), young.then(-960, 7, 1), young.then(-510, 7, 1),
+			rerun.then(-490, 2, 1), rerun.then(-480, 3, 1),
+		}},
 		"a restart with equal labels": {want: 16, exports: []otlpExport{
 			young.then(-990, 7, 1), young.then(-980, 7, 1), young.then(-970, 7, 1), young.then(-960, 7, 1), young.then(-950, 7, 1),
 			rerun.then(-490, 7, 0), rerun.then(-480, 7, 1),

@@ -89,7 +89,7 @@ func (d *Decoder) storeKnownNumbers(data []byte, k kind) ([]byte, error) {
 			break
 		}
 		known := &r.table.points[index]
-		if !r.isValid(known, numbers) || d.beginnings.ofMetric && !known.continues(p.start) {
+		if !r.isValid(known, numbers) || d.beginnings.ofMetric && !known.counter.continues(p.start, p.at, p.value) {
 			break
 		}
 		if err := d.charge(rowBytes + int(known.setBytes) + len(d.metric.name) + sampleBytes); err != nil {

@@ -124,7 +124,7 @@ type knownPoint struct {
 	metric             uint32
 	setBytes           uint32 // as in scalars
 	validIn            uint32 // an epoch in which the storage has vouched for the numbers; readers set it atomically
-	start              uint32 // the low bits of a start with which it needs no zero; readers set it atomically
+	counter            counterMark
 	keyEnd, numbersEnd uint32 // They begin at the ends of the point before.
 }
 

@@ -195,15 +195,34 @@ func (z *beginnings) sentBefore(hash uint64) (sent bool) {
 	return sent
 }
 
-// continues reports whether a recognized point is known to need no zero with a start, which is in nanoseconds.
-func (p *knownPoint) continues(start int64) bool {
-	return atomic.LoadUint32(&p.start) == uint32(start)
+// counterMark is what the series cache knows of an SDK's counter. Readers of the cache set its fields atomically.
+type counterMark struct {
+	start          uint32 // the low bits of a start that needs no zero
+	second, events uint32 // the time of the last point, and the bits of its events as a float32
+}
+
+// continues reports whether a point is known to need no zero. If so, it becomes the last point. The times are nanoseconds.
+func (m *counterMark) continues(start, at int64, events float64) bool {
+	if atomic.LoadUint32(&m.start) != uint32(start) {
+		return false
+	}
+	atomic.StoreUint32(&m.second, uint32(at/int64(time.Second)))
+	atomic.StoreUint32(&m.events, math.Float32bits(float32(events)))
+	return true
+}
+
+// showsReset reports whether a point falls below the last one so soon that queries see a reset. A zero would add nothing,
+// and would cost each restart a read and a second commit.
+func (m *counterMark) showsReset(at int64, events float64) bool {
+	const secondsMax = 60
+	pause := uint32(at/int64(time.Second)) - atomic.LoadUint32(&m.second)
+	return pause <= secondsMax && float32(events) < math.Float32frombits(atomic.LoadUint32(&m.events))
 }
 
 // noteBeginning lists the point at hand if it is new. Its rows begin at first.
 func (d *Decoder) noteBeginning(first int) error {
 	z, p, known := &d.beginnings, &d.point, d.known.point
-	if known != nil && known.continues(p.start) || first == len(d.dst.Rows) || p.noValue() {
+	if first == len(d.dst.Rows) || p.noValue() || known != nil && known.counter.continues(p.start, p.nanoseconds, p.events()) {
 		return nil
 	}
 	var hash uint64
@@ -214,9 +233,11 @@ func (d *Decoder) noteBeginning(first int) error {
 	}
 	start, at := p.start/nanosecondsPerMillisecond, p.time()
 	isOldStranger := z.current.exports == nil && start < at-youngMax
-	if z.sentBefore(hash+uint64(start)) || isOldStranger {
+	isReset := known != nil && known.counter.showsReset(p.nanoseconds, p.events())
+	if z.sentBefore(hash+uint64(start)) || isOldStranger || isReset {
 		if known != nil {
-			atomic.StoreUint32(&known.start, uint32(p.start))
+			atomic.StoreUint32(&known.counter.start, uint32(p.start))
+			known.counter.continues(p.start, p.nanoseconds, p.events())
 		}
 		return nil
 	}

@@ -54,7 +54,7 @@ func TestOnlyRequestsWithDeltasGoToShard1(t *testing.T) {
 			f.wantValue(1, fmt.Sprintf("increase(m%d_total[1h] anchored)", temporality), 7)
 		}
 		for i := 1; i <= 2; i++ {
-			f.contains("the requests that a node has served", f.get(i, "/metrics"), `varve_ingest_requests_total{code="200",protocol="otlp"} 2`)
+			f.contains("the requests that a node has served", f.get(i, "/metrics"), `varve_ingest_requests_total{code="2xx",protocol="otlp"} 2`)
 		}
 	})
 }
