@@ -35,7 +35,8 @@ func parseCalendar(text string, now time.Time) (period, error) {
 	}
 	date, _, _ := strings.Cut(strings.Replace(text, "t", " ", 1), " ")
 	if at, err := time.Parse(dayFirst, date); err == nil && at.Day() <= 12 && at.Day() != int(at.Month()) {
-		return period{}, timeError(fmt.Sprintf("%q has two meanings: write %s or %s", date, at.Format("2006-02-01"), at.Format(time.DateOnly)))
+		monthFirst := fmt.Sprintf("%d-%02d-%02d", at.Year(), at.Day(), at.Month())
+		return period{}, timeError(fmt.Sprintf("%q has two meanings: write %s or %s", date, monthFirst, at.Format(time.DateOnly)))
 	}
 	if at, ok := parseLayouts(dayLayouts, text, zone); ok {
 		return period{at, at.AddDate(0, 0, 1)}, nil
