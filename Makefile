@@ -112,7 +112,6 @@ WORLD_SEEDS := 800001-800400 850001-850050 900001-900200 1000001-1000200 1100001
 ACCOUNTS ?= $(STORY_SEEDS) $(WORLD_SEEDS)
 # The release from which a cluster is upgraded, a commit after TOO_OLD; empty: no upgrade is tested.
 OLDER    ?=
-FIRST    := b9fae1b
 # The newest release that a running cluster or region refuses.
 TOO_OLD  := 1d86785d
 # The last release that a flood can kill: soak-flood opens the stores of its crash loops.
@@ -301,8 +300,8 @@ bin/varve-%:
 
 soak-cluster: soak-storm soak-accounts soak-race
 
-soak-storm: build bin/varve-$(FIRST) bin/varve-$(TOO_OLD) $(if $(OLDER),bin/varve-$(OLDER))
-	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_FIRST=$(CURDIR)/bin/varve-$(FIRST) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
+soak-storm: build bin/varve-$(TOO_OLD) $(if $(OLDER),bin/varve-$(OLDER))
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_OLDER=$(if $(OLDER),$(CURDIR)/bin/varve-$(OLDER)) \
 		VARVE_TOO_OLD=$(CURDIR)/bin/varve-$(TOO_OLD) \
 		VARVE_STORM=$(STORMTIME) VARVE_STORM_BITS=$(STORMBITS) $(STATIC) $(GOTEST) -vet=off -tags e2e -count=1 -timeout 24h -v -p 1 ./e2e/storm ./e2e/regions
 	VARVE_SIM_SEEDS=$(SEEDS) $(STATIC) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' \

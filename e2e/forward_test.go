@@ -5,8 +5,6 @@ package e2e
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -18,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/prometheus/model/histogram"
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
@@ -182,7 +179,7 @@ func TestAnUpgradeStartsNoSending(t *testing.T) {
 	section := fmt.Sprintf("remote_write: [{url: '%s', queue_config: {batch_send_deadline: 10ms}}]\n", server.URL)
 	file := configFile(t, "%s", section)
 	n := nodeOf(t, processtest.NewNode(t))
-	n.Folder = unpack(t, "testdata/release-6c0f1dd.tar.zst")
+	n.Folder = processtest.Unpack(t, "testdata/release-6c0f1dd.tar.zst")
 
 	n.Flags = []string{"--config.file=" + file, "--agent"}
 	n.start()
@@ -214,33 +211,5 @@ func TestAnUpgradeStartsNoSending(t *testing.T) {
 	}
 	if got := n.get("/api/v1/status/omitted").body; bytes.Contains(got, []byte("remote_write")) {
 		t.Errorf("%s", got)
-	}
-}
-
-// unpack returns the folder data of an archive.
-func unpack(t testing.TB, archive string) string {
-	packed, err := os.ReadFile(archive)
-	if err != nil {
-		t.Fatal(err)
-	}
-	plain, err := zstd.NewReader(bytes.NewReader(packed))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer plain.Close()
-	folder := t.TempDir()
-	for files := tar.NewReader(plain); ; {
-		h, err := files.Next()
-		if errors.Is(err, io.EOF) {
-			return filepath.Join(folder, "data")
-		}
-		if err == nil && h.Typeflag == tar.TypeReg {
-			path := filepath.Join(folder, h.Name)
-			content, fault := io.ReadAll(files)
-			err = cmp.Or(fault, os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, content, 0o600))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
 	}
 }

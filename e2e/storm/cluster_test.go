@@ -27,12 +27,11 @@ func (s *storm) begin() {
 	s.settle()
 }
 
-// foundFromSingleNode lets the first node work alone with a program, kills it, and founds the
+// foundFromSingleNode lets the first node work alone, kills it, and founds the
 // cluster with its folder.
-func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
+func (s *storm) foundFromSingleNode(doors []func(*storm) *door) {
 	s.load = newLoad(s, doors)
 	founder := s.nodes[0]
-	founder.Binary = single
 	founder.Cluster = nil
 	s.start(founder)
 	s.start(s.far...)
@@ -46,9 +45,7 @@ func (s *storm) foundFromSingleNode(single string, doors []func(*storm) *door) {
 	s.await("the single node seals", func() error { return founder.admin("seal") })
 	s.awaitService(founder)
 	s.kill(founder)
-	founder.Binary = program
 	founder.Cluster = s.nodes[1].Cluster
-	founder.plain = false
 	s.start(s.nodes...)
 	s.settle()
 	s.founded = time.Now()

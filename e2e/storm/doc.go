@@ -16,7 +16,6 @@
 //	VARVE_STORM_BITS    how many bits TestDamage flips
 //	VARVE_STORM_KEEP    keep the logs of a run that passes, too
 //	VARVE_OLDER         the program that the upgrades begin with
-//	VARVE_FIRST         the first release, for TestFirstRelease
 //
 // As root the tests move into network and mount namespaces of their own. Each node then has
 // its own network and a disk in memory. Faults that lack root, ip, nft, tc or strace are

@@ -26,7 +26,7 @@ type node struct {
 	redis, redisCluster, mongo, etcd, link string
 	network                                *os.File // its namespace; nil: that of the test
 
-	plain  bool // it starts with only the flags that the first release knows
+	plain  bool // it starts with no ports for keys, and no flags of the load
 	second bool // it starts as a spare, and is of shard 2 while there is one
 	// spare says that it is of no shard, or that its region is brought forward, so its clients rest.
 	spare atomic.Bool

@@ -26,7 +26,7 @@ func TestStorm(t *testing.T) {
 		open = append(open, regionDoors...)
 	}
 	chosen := s.chooseFaults(length > 0)
-	s.foundFromSingleNode(program, open)
+	s.foundFromSingleNode(open)
 	end := time.Now().Add(length)
 	for round := 0; round == 0 || time.Now().Before(end); round++ {
 		for _, i := range s.dice.Perm(len(chosen)) {
@@ -197,12 +197,22 @@ func (s *storm) elect(wanted string) {
 
 // TestFirstRelease founds a cluster with a folder that the first release has written.
 func TestFirstRelease(t *testing.T) {
-	first := os.Getenv("VARVE_FIRST")
-	if first == "" {
-		t.Skip("VARVE_FIRST names no program")
+	if os.Getenv("VARVE_STORM") == "" {
+		t.Skip("VARVE_STORM is not set")
 	}
 	s := newStorm(t, 1)
-	s.nodes[0].plain = true
-	s.foundFromSingleNode(first, []func(*storm) *door{samplesDoor, historyDoor, keysDoor})
+	recorded := processtest.Unpack(t, "../../keys/persist/testdata/release-b9fae1b.tar.zst")
+	if err := os.CopyFS(s.nodes[0].Folder, os.DirFS(recorded)); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range s.nodes {
+		n.Flags = []string{"--retention.time=100y"}
+	}
+	s.foundFromSingleNode([]func(*storm) *door{samplesDoor, keysDoor})
+	for _, n := range s.nodes {
+		s.await(n.Name+" has the recorded series", func() error {
+			return n.says("/api/v1/query?query=count(last_over_time(load_ratio[1h]))&time=2026-12-17T04:00:00Z", `"6"]`)
+		})
+	}
 	s.finish()
 }
