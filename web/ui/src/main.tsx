@@ -12,6 +12,7 @@ import { DemoBanner } from './frame/demo'
 import { linkTo, Menu } from './frame/menu'
 import { front, openToRestricted, pages, useRoute, type PageView } from './frame/pages'
 import { followPrometheusLink } from './frame/prometheus'
+import { retryStyleSheets } from './frame/sheets'
 import { Card } from './shared/parts'
 import { Closed, SeesOnly } from './shared/restricted'
 import type { Route } from './shared/route'
@@ -99,7 +100,6 @@ function App() {
   )
 }
 
-// The loader of a page's code takes a style sheet that is in the document for loaded. Without a failed one, it asks again.
-addEventListener('error', (e) => e.target instanceof HTMLLinkElement && e.target.rel === 'stylesheet' && e.target.remove(), true)
+retryStyleSheets()
 followPrometheusLink()
 render(<App />, document.getElementById('app')!)

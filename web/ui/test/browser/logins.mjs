@@ -24,6 +24,8 @@ const webConfig = (hashOfAnn) => JSON.stringify({
   tokens: [token('root', { scopes: ['read', 'write', 'admin'] }), token('team', { labels: { team: 'a' } })],
 }) + '\n'
 
+// A page rounds the end of its range down, so it may not show a sample of this moment.
+const sample = (series) => `${series} 1 ${Date.now() - 60000}\n`
 const button = (page, name) => page.getByRole('button', { name, exact: true })
 
 export async function logins(s) {
@@ -52,7 +54,7 @@ export async function logins(s) {
 }
 
 async function withToken(s, { at, send, signIn }) {
-  await send('POST', 'api/v1/import/prometheus', 'orders{team="a",job="shop"} 1\n')
+  await send('POST', 'api/v1/import/prometheus', sample('orders{team="a",job="shop"}'))
   const page = await signIn('', 'token-of-team')
   await s.go(page, '#/query?e0=orders&v0=table', at)
   await page.getByText('You see only {team="a"}').waitFor()
@@ -61,7 +63,7 @@ async function withToken(s, { at, send, signIn }) {
 }
 
 async function withTwoTenants(s, { at, send, signIn }) {
-  for (const name of scopes.both.tenants) await send('POST', 'api/v1/import/prometheus', `orders{job="of-${name}"} 1\n`, { 'X-Scope-OrgID': name })
+  for (const name of scopes.both.tenants) await send('POST', 'api/v1/import/prometheus', sample(`orders{job="of-${name}"}`), { 'X-Scope-OrgID': name })
   const page = await signIn('both')
   const menu = page.getByLabel('Tenant', { exact: true })
   await s.go(page, '#/query?e0=orders&v0=table', at)
@@ -142,8 +144,9 @@ async function editorAfterOutage(s, { at, signIn }) {
   await page.unroute('**/assets/**', refuse)
   await page.goBack()
   await page.getByRole('link', { name: 'Add a panel' }).click()
-  const display = await page.locator('.editor-grid').evaluate((grid) => getComputedStyle(grid).display)
-  s.check(display === 'grid', 'the editor has no styles')
+  await page.locator('.editor-grid').waitFor()
+  await page.waitForFunction(() => getComputedStyle(document.querySelector('.editor-grid')).display === 'grid')
+    .catch(() => s.problems.push('the editor has no styles'))
 }
 
 async function changedPassword(s, { at, send, signIn }, change) {
