@@ -209,7 +209,7 @@ func (i *importer) send(ctx context.Context, from transfer.Source, mayHaveExtern
 	if name := report.ReplicaLabel; name != "" {
 		report.Warnings = append(report.Warnings, fmt.Sprintf("the series were stored with the replica label %[1]s, which the server "+
 			"removes from what HA pairs write, so they do not continue those series: delete them, and import one replica with "+
-			"--drop-label=%[1]s, or a bucket with --replica-label=%[1]s", name))
+			"--drop-label=%[1]s, or a bucket with --replica-label=%[1]s", terminal.ShellWord(name)))
 	}
 	if skipper, ok := from.(transfer.Skipper); ok {
 		report.Omitted = skipper.Skipped()

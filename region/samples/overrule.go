@@ -10,6 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/varve-db/varve/api"
+	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/region"
 	"github.com/varve-db/varve/region/residency"
 	"github.com/varve-db/varve/tenant"
@@ -31,14 +32,12 @@ func errWithheld(l residency.Ledger, holder, reader, name string) error {
 		return nil
 	}
 	writer := objectors[0]
-	if writer == lostWriter {
-		writer = "'" + writer + "'"
-	}
 	if name == everyone {
-		name = "'*'"
+		name = "*"
 	}
 	return fmt.Errorf("%w: %s has samples of %s, which has not named %s. If %[3]s is removed and its samples may go to %[4]s, "+
-		"run varve region overrule %[3]s --tenant=%[5]s in %[2]s", region.ErrWithheld, holder, writer, reader, name)
+		"run varve region overrule %[3]s --tenant=%[5]s in %[2]s", region.ErrWithheld,
+		holder, terminal.ShellWord(writer), reader, terminal.ShellWord(name))
 }
 
 // Overrule serves an operator who answers for the samples of a removed region. This node has to lead the first shard.

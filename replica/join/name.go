@@ -142,7 +142,7 @@ func (w *watcher) name() error {
 		case whose == "":
 		case i.Name == n.o.Name:
 			problem = fmt.Sprintf("it runs on the folder of %s, and %s is the name of %s. Keep the folder. While all other nodes "+
-				"are up, restart this one with --cluster.name=%[1]s", owner, n.o.Name, whose)
+				"are up, restart this one with --cluster.name=%s", owner, n.o.Name, whose, terminal.ShellWord(owner))
 		case g.Current().After(w.began): // else the namesake may have another name by now
 			return n.othersName(owner, whose)
 		}
