@@ -244,6 +244,9 @@ func leaveCluster(ctx context.Context, n *Node, c config.Config, store *pebblekv
 
 // dataFormat returns the data format of this node's folder, or 0 if that is not known.
 func (n *Node) dataFormat() int {
+	if n.folder.reading != nil {
+		return n.folder.reading.format
+	}
 	return pebblekv.FormatIn(filepath.Join(n.Config().Storage.Path, config.StoreFolder))
 }
 

@@ -19,7 +19,9 @@ func TestOnlyAStartThatWritesRaisesTheFormat(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(store, "FORMAT"), []byte(`{"format":1,"engine":"pebble"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	startFull(t, folder, func(c *config.Config, _ *Options) { c.Storage.ReadOnly = true }).stop()
+	n = startFull(t, folder, func(c *config.Config, _ *Options) { c.Storage.ReadOnly = true })
+	n.get("/api/v1/status/runtimeinfo").want(t, "read-only", 200, `"dataFormat":1}`)
+	n.stop()
 	if format := pebblekv.FormatIn(store); format != 1 {
 		t.Errorf("a read-only start has left format %d", format)
 	}

@@ -40,7 +40,8 @@ var readingJobs = []string{"flushes", "damage", "keyspaces", "copies", "etcd", "
 
 // readOnly is what a read-only node has of its folder.
 type readOnly struct {
-	close func() error // removes the mirror
+	close  func() error // removes the mirror
+	format int          // of the original; that of the mirror rises
 	// What the answers for samples and for keys lack; empty: nothing.
 	samples string
 	keys    []string
@@ -64,7 +65,10 @@ func (n *Node) mirror(c config.Config) (_ config.Config, err error) {
 	}
 	n.log.Info("read-only: the node joins nothing, runs no rules, scrapes, forwarding, retention or backups, and works in a mirror",
 		"store", from, "mirror", folder)
-	n.folder.reading = &readOnly{close: func() error { return errors.Join(os.RemoveAll(folder), release()) }}
+	n.folder.reading = &readOnly{
+		close:  func() error { return errors.Join(os.RemoveAll(folder), release()) },
+		format: pebblekv.FormatIn(from),
+	}
 	c = c.ForReading()
 	c.Storage.Path = folder
 	return c, nil
