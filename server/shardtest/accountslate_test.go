@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -105,13 +106,30 @@ func linesOf(samples map[storyPoint]int) string {
 	return strings.Join(lines, "")
 }
 
-// deliver books samples by the rule that the greater value wins.
+// deliver books samples by the rule that the greater value wins. The response has to refuse the losers, and no others.
 func (l *lateStory) deliver(samples map[storyPoint]int) {
-	l.demand(l.node(), http.MethodPost, "/api/v1/import/prometheus", linesOf(samples))
+	r := l.ask(l.node(), http.MethodPost, "/api/v1/import/prometheus", linesOf(samples))
+	losers := 0
 	for p, value := range samples {
+		if value < l.samples[p] {
+			losers++
+		}
 		l.samples[p] = max(l.samples[p], value)
 	}
+	refused := 0
+	if m := onlyDuplicates.FindStringSubmatch(r.body); m != nil && r.code == http.StatusBadRequest {
+		refused, _ = strconv.Atoi(m[1]) // digits
+	} else if r.code != http.StatusNoContent {
+		l.t.Fatalf("late samples: %.600s", r)
+	}
+	// The check reads neither the archive nor a former owner.
+	archived := slices.ContainsFunc(l.days[:], func(d *lateDay) bool { return d.archived })
+	if exact := !archived && l.seed%2 == 1; refused > losers || exact && refused < losers {
+		l.t.Fatalf("WRONG: %d samples lose, and the response is %.600s", losers, r)
+	}
 }
+
+var onlyDuplicates = regexp.MustCompile(`^refused (\d+) samples? \(duplicate\)[^;]*$`)
 
 // regular returns the n-th sample that a series has sent on time.
 func (d *lateDay) regular(series, n int) storyPoint {
