@@ -73,7 +73,7 @@ func importCSVCommand(i importer) *cobra.Command {
 
 // askAtTerminal asks for a yes.
 func askAtTerminal(question string) (bool, error) {
-	fmt.Fprint(os.Stderr, question+" [y/N] ")
+	fmt.Fprint(os.Stderr, terminal.Lines(question)+" [y/N] ")
 	answer, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return false, err
@@ -304,7 +304,7 @@ func (t *tableImporter) check(ctx context.Context, tables []*importedTable) erro
 		}
 		sources = append(sources, from)
 		for _, column := range table.whole {
-			if flag := "--label=" + word(column); !slices.Contains(flags, flag) {
+			if flag := "--label=" + terminal.ShellWord(column); !slices.Contains(flags, flag) {
 				flags = append(flags, flag)
 			}
 		}
@@ -428,23 +428,23 @@ func (t *tableImporter) commandFor(path string, g transfer.TableGuess) string {
 	if g.Delimiter == '\t' {
 		delimiter = "tab"
 	}
-	reads := cmp.Or(t.table.command, "varve import csv ") + word(path)
+	reads := cmp.Or(t.table.command, "varve import csv ") + terminal.ShellWord(path)
 	command := fmt.Sprintf("%s --format=%s --delimiter=%s --decimal=%c --skip=%d",
-		reads, word(transfer.TableFormat(g.Columns)), word(delimiter), g.Decimal, g.Skip)
+		reads, terminal.ShellWord(transfer.TableFormat(g.Columns)), terminal.ShellWord(delimiter), g.Decimal, g.Skip)
 	if g.Annotated {
-		command = fmt.Sprintf("%s --format=%s --delimiter=%s", reads, transfer.AnnotatedTable, word(delimiter))
+		command = fmt.Sprintf("%s --format=%s --delimiter=%s", reads, transfer.AnnotatedTable, terminal.ShellWord(delimiter))
 		for _, label := range g.AsLabels {
-			command += " --label=" + word(label)
+			command += " --label=" + terminal.ShellWord(label)
 		}
 	}
 	if t.options.KeepGreatest {
 		command += " --keep-greatest"
 	}
 	if t.zone != "" {
-		command += " --zone=" + word(t.zone)
+		command += " --zone=" + terminal.ShellWord(t.zone)
 	}
 	if t.encoding != "utf-8" {
-		command += " --encoding=" + word(t.encoding)
+		command += " --encoding=" + terminal.ShellWord(t.encoding)
 	}
 	if t.exact {
 		command += " --exact"
@@ -454,12 +454,3 @@ func (t *tableImporter) commandFor(path string, g transfer.TableGuess) string {
 
 // oneLine makes the text of a file safe for one line of a terminal.
 func oneLine(s string) string { return terminal.Text(strings.Join(strings.Fields(s), " ")) }
-
-// word quotes a word for a shell where that is needed.
-func word(s string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:,=+@%"
-	if s != "" && strings.Trim(s, safe) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+
+	"github.com/varve-db/varve/internal/terminal"
 )
 
 // Doubts are what a user should check before an import.
@@ -81,13 +83,14 @@ func (g *Guess) review(columns []survey) {
 		case c.Kind == Ignored && s.numbering.repeats():
 			g.warn("column %d is ignored as the number of the row, but its numbers repeat: if they name devices, add --label=%[1]d", i+1)
 		case c.Kind == Label && s.numbering.mayCountRows():
-			g.warn("column %d becomes a label, but its numbers take turns: if they count rows, add --drop-label=%s", i+1, c.Name)
+			g.warn("column %d becomes a label, but its numbers take turns: if they count rows, add --drop-label=%s",
+				i+1, terminal.ShellWord(c.Name))
 		case c.Kind == Label && c.Name != "__name__" && unique && timesDiffer && !g.wantsLabel(s.header, i):
 			g.Doubts.Unique = append(g.Doubts.Unique, c.Name)
 		}
 		if mostlyPairs := 2*s.pairs > s.cells; mostlyPairs && c.Kind == Label && !g.wantsLabel(s.header, i) {
 			g.warn("column %d has two numbers in a cell, such as %q, so it becomes a label, and each value starts a series: "+
-				"split it into two columns, or add --drop-label=%s", i+1, s.example, c.Name)
+				"split it into two columns, or add --drop-label=%s", i+1, s.example, terminal.ShellWord(c.Name))
 		}
 	}
 }
