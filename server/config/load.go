@@ -28,17 +28,9 @@ type Sources struct {
 // the file, the file over the default. Names that no setting has are errors
 // wherever they stand. pflag.ErrHelp is returned when help was asked for.
 func Load(from Sources) (Config, error) {
-	flags := map[string]string{}
-	set := newFlagSet(flags)
-	if err := set.Parse(from.Args); err != nil {
-		var unknown *pflag.NotExistError
-		if errors.As(err, &unknown) {
-			err = fmt.Errorf("%w%s%s", err, Suggest(unknown.GetSpecifiedName(), settingNames()), PrometheusAdvice(from.Args))
-		}
+	flags, err := readFlags(from.Args)
+	if err != nil {
 		return Config{}, err
-	}
-	if set.NArg() > 0 {
-		return Config{}, fmt.Errorf("unexpected argument %q: settings are written as --name=value", set.Arg(0))
 	}
 	env, err := readEnv(from.Env)
 	if err != nil {
@@ -98,6 +90,23 @@ func Load(from Sources) (Config, error) {
 	c.Scrape.Jobs.AcceptLate(c.Scrape.LateWindow)
 	c.Scrape.Jobs.LimitBodies(c.Ingest.DecodedBytesMax)
 	return c, c.Validate()
+}
+
+// readFlags returns the text of each flag that is given.
+func readFlags(args []string) (map[string]string, error) {
+	flags := map[string]string{}
+	set := newFlagSet(flags)
+	if err := set.Parse(args); err != nil {
+		var unknown *pflag.NotExistError
+		if errors.As(err, &unknown) {
+			err = fmt.Errorf("%w%s%s", err, Suggest(unknown.GetSpecifiedName(), settingNames()), PrometheusAdvice(args))
+		}
+		return nil, err
+	}
+	if set.NArg() > 0 {
+		return nil, fmt.Errorf("unexpected argument %q: settings are written as --name=value", set.Arg(0))
+	}
+	return flags, nil
 }
 
 // Defaults returns the Config of a node that is told nothing.
