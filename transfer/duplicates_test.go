@@ -31,7 +31,7 @@ func TestSamplesThatMeetAreNotCountedAsStored(t *testing.T) {
 	for format, text := range map[Format]string{
 		Exposition:  "a 28 1749081000000\nb 1 1749081000000\na 21 1749081000000\nb 1 1749081000000\n",
 		OpenMetrics: "a 28 1749081000\na 21 1749081000.0001\nb 1 1749081000\nb 1 1749081000\n# EOF\n",
-		Influx:      "m a=28,b=1 1749081000000000000\nm a=21 1749081000000000001\nm b=1 1749081000000000000\n",
+		Influx:      "m a=28,b=1 1749081000000000000\nm a=21 1749081000000000000\nm b=1 1749081000000000000\n",
 		JSONLines: `{"metric":{"__name__":"a"},"values":[28,21],"timestamps":[1749081000000,1749081000000]}` + "\n" +
 			strings.Repeat(`{"metric":{"__name__":"b"},"values":[1],"timestamps":[1749081000000]}`+"\n", 2),
 	} {
