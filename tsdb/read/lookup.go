@@ -97,12 +97,10 @@ func (l Lookup) read(ctx context.Context, reader int, found []foundSeries, sough
 	}
 	var it chunks.Iterator
 	for i, f := range found {
+		// A damaged chunk only ends the loop below. Queries report it, and a sender could do nothing but retry for ever.
 		it.Reset(loader.lists[i], f.times.Min, f.times.Max)
 		for kind := it.Next(); kind != chunkenc.ValNone; kind = it.Next() {
 			sought.Meet(f.number, sampleAt(&it, kind))
-		}
-		if err := l.q.tolerate(it.Err(), l.q.readers[reader].held.ID, DamagedWhole); err != nil {
-			return err
 		}
 	}
 	return ctx.Err()
