@@ -98,7 +98,7 @@ func TestWriteAskRestartAsk(t *testing.T) {
 	n = startFull(t, folder, func(c *config.Config, _ *Options) { c.Web.EnableAdminAPI = true })
 	ask(n, 100) // from the log
 	n.do("POST", "/api/v1/admin/tsdb/flush", "").want(t, "flush", 204, "")
-	n.write("/prometheus/api/v1/push", writeRequest(t, "a_total", noon.Add(15*time.Second), 2)).want(t, "overlapping write", 204, "")
+	n.write("/prometheus/api/v1/push", writeRequest(t, "a_total", noon.Add(15*time.Second), 2)).want(t, "overlapping write", 400, "1 sample (duplicate)")
 	n.write("/api/prom/push", writeRequest(t, "b_total", noon, 1)).want(t, "third path", 204, "")
 	n.query("count_over_time(a_total[1h])", noon.Add(15*time.Second)).want(t, "flushed and new", 200, `"101"]`)
 	n.stop()
