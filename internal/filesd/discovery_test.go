@@ -162,3 +162,12 @@ func TestAFaultIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestARepeatedKeyInJSONIsReported(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "t.json")
+	save(t, path, "[\n\t{\n\t\t\"targets\": [\"a:1\"],\n\t\t\"targets\": [\"b:1\"]\n\t}\n]\n")
+	groups, err := Read(path)
+	if len(groups) != 1 || !Partial(err) || !strings.Contains(err.Error(), `line 4: the key "targets" is repeated`) {
+		t.Errorf("%v, %v", groups, err)
+	}
+}

@@ -41,10 +41,8 @@ func Read(path string) ([]*targetgroup.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	if !isJSON(path) {
-		if ignored := intake.SecondDocument(content); ignored != nil {
-			err = fmt.Errorf("%s: %w", path, ignored)
-		}
+	if ignored := ignoredPart(path, content); ignored != nil {
+		err = fmt.Errorf("%s: %w", path, ignored)
 	}
 	for i, g := range groups {
 		g.Source = source(path, i)
@@ -54,6 +52,21 @@ func Read(path string) ([]*targetgroup.Group, error) {
 		g.Labels[pathLabel] = model.LabelValue(path)
 	}
 	return groups, err
+}
+
+// typedBytesMax is the size up to which a JSON file may have been edited by hand. Programs repeat no keys, and their
+// large files would be slow to search.
+const typedBytesMax = 1 << 20
+
+// ignoredPart names what parse has passed over. It has refused a repeated key in YAML, but takes the last one in JSON.
+func ignoredPart(path string, content []byte) error {
+	switch {
+	case !isJSON(path):
+		return intake.SecondDocument(content)
+	case len(content) <= typedBytesMax:
+		return intake.IgnoredYAML(content) // JSON is YAML too.
+	}
+	return nil
 }
 
 // Partial reports whether an error of Read leaves the groups of the file in use.
