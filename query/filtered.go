@@ -46,7 +46,8 @@ func Narrow(filter *restrict.Filter, selectors [][]*labels.Matcher) ([][]*labels
 		return filter.Narrow(nil), nil
 	}
 	if n := len(filter.Alternatives()); n*len(selectors) > selectorsMax {
-		return nil, invalidf("%d selectors times %d alternatives of the filter are more than %s", len(selectors), n, readable.Count(selectorsMax))
+		return nil, invalidf("%d selectors times %d alternatives of the filter are more than %s",
+			len(selectors), n, readable.Count(selectorsMax))
 	}
 	return filter.Narrow(selectors...), nil
 }

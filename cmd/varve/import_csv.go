@@ -336,7 +336,8 @@ func remedy(err error) string {
 	unsure, ok := errors.AsType[*transfer.Ambiguity](err)
 	switch {
 	case ok && unsure.Orders[0] != "":
-		return fmt.Sprintf("say --dates=%s for %s, or --dates=%s for %s", unsure.Orders[0], unsure.Readings[0], unsure.Orders[1], unsure.Readings[1])
+		return fmt.Sprintf("say --dates=%s for %s, or --dates=%s for %s",
+			unsure.Orders[0], unsure.Readings[0], unsure.Orders[1], unsure.Readings[1])
 	case ok:
 		return "say --decimal=. or --decimal=,"
 	case errors.Is(err, transfer.ErrTableEncoding):

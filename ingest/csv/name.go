@@ -82,7 +82,8 @@ func (g *Guess) nameBaseUnit(column int, s *survey) {
 		unit := cmp.Or(baseUnitNames[from.unit], strings.ReplaceAll(from.unit, "/", "_"))
 		base := strings.Join(append(stem, unit), "_")
 		c.Name = base
-		for i := 2; slices.ContainsFunc(g.Columns, func(other Column) bool { return other.Name == c.Name && other.Series() == c.Series() }); i++ {
+		clashes := func(other Column) bool { return other.Name == c.Name && other.Series() == c.Series() }
+		for i := 2; slices.ContainsFunc(g.Columns, clashes); i++ {
 			c.Name = base + "_" + itoa(i)
 		}
 		g.Columns[column] = c

@@ -129,7 +129,8 @@ func datedTitle(rows [][][]byte, column int, isTime func([]byte) bool) bool {
 	for i := 1; i < min(len(rows)-1, belowMax) && !isData(rows[i], isTime); i++ {
 		onlyNames := filled(rows[i]) > 1 && !hasValues(rows[i]) && !slices.ContainsFunc(rows[i], isTime)
 		otherShape := filled(rows[i]) > filled(rows[0]) || slices.IndexFunc(rows[i+1], isTime) != column
-		if onlyNames && otherShape && slices.ContainsFunc(rows[i+1:min(i+3, len(rows))], func(c [][]byte) bool { return isData(c, isTime) }) {
+		next := rows[i+1 : min(i+3, len(rows))]
+		if onlyNames && otherShape && slices.ContainsFunc(next, func(c [][]byte) bool { return isData(c, isTime) }) {
 			return true
 		}
 	}

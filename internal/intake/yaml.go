@@ -84,7 +84,8 @@ func RepeatedKey(node *yaml.Node) error {
 				continue
 			}
 			if first, repeated := lines[key.Value]; repeated {
-				return &IgnoredError{key.Line, fmt.Sprintf("the key %q is repeated from line %d, and only one of them is read", key.Value, first)}
+				text := fmt.Sprintf("the key %q is repeated from line %d, and only one of them is read", key.Value, first)
+				return &IgnoredError{key.Line, text}
 			}
 			lines[key.Value] = key.Line
 		}

@@ -32,7 +32,8 @@ func wantedSpan(ctx *fasthttp.RequestCtx, size int64, tag string) (span, error) 
 	first, last, err := fasthttp.ParseByteRange(asked, int(size))
 	if err != nil {
 		ctx.Response.Header.Set(fasthttp.HeaderContentRange, fmt.Sprintf("bytes */%d", size))
-		return span{}, api.Refuse(fasthttp.StatusRequestedRangeNotSatisfiable, "bad_data", "the range has none of the value's %d bytes", size)
+		return span{}, api.Refuse(fasthttp.StatusRequestedRangeNotSatisfiable, "bad_data",
+			"the range has none of the value's %d bytes", size)
 	}
 	return span{offset: int64(first), length: int64(last - first + 1), partial: true}, nil
 }
