@@ -109,7 +109,6 @@ func TestOrdinaryChangesPageNobody(t *testing.T) {
 			f.labelled("laptop", bootTime, "ephemeral", "true"),
 			f.labelled("federated", bootTime, "agent", "source", "site", "us"),
 			f.labelled("service", "app", "host", "unnamed"),
-			f.collector("", "unnamed"),
 		}
 		ending[6].page[scrapeMark] = 2
 		server := f.labelled("replaced:9100", bootTime, "job", "node")

@@ -42,7 +42,8 @@ func TestSameAsPrometheus(t *testing.T) {
 	for _, path := range corpus(t) {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			ref, errs := newReference(t, path)
-			if err := definition.Errors(definition.Parser{}.Files([]string{path})); (err != nil) != (len(errs) > 0) {
+			parser := definition.Parser{WarnOfIgnored: true} // Prometheus only warns of a second document.
+			if err := definition.Errors(parser.Files([]string{path})); (err != nil) != (len(errs) > 0) {
 				t.Fatalf("Varve says %v, Prometheus %v", err, errs)
 			}
 			if len(ref.groups) > 0 {
