@@ -99,9 +99,10 @@ func TestALateDeletionSparesWhatCameAfterIt(t *testing.T) {
 		eu.sample("both", 1, at)
 		us.sample(`one{early="1"}`, 9, at)
 		remove(eu, "one")
-		us.sample("one", 2, at)
+		later := at.Add(time.Second) // This region still has 9 at the first time, and would refuse less.
+		us.sample("one", 2, later)
 		remove(eu, "again")
-		us.sample("again", 3, at)
+		us.sample("again", 3, later)
 		remove(eu, "again")
 		us.restart(1)
 		w.cut(eu, us, false)
