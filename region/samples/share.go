@@ -64,7 +64,7 @@ type line struct {
 
 // standing is that of one peer in one class.
 type standing struct {
-	// Allows repeats the peer's entry in the ledger for release 0.3.0. Origins has those of regions behind the peer.
+	// Only a row of release 0.3.0 has these two. Allows is the peer's entry in the ledger, and Origins has those of regions behind it.
 	Allows  []string `json:"allows,omitempty"`
 	Origins origins  `json:"origins,omitempty"`
 	// Admitted is this region's decision, and Flows says that the peer has made the same one.
@@ -183,9 +183,9 @@ func (d decision) agree(l residency.Ledger, now int64) map[string][]string {
 func (d decision) standings(awaited map[string][]string, now int64) map[string]standing {
 	all := map[string]standing{}
 	ledger := d.Ledgers[d.class]
-	for region, declared := range ledger {
+	for region := range ledger {
 		if region != d.own {
-			all[region] = standing{Allows: declared.Regions, Again: d.before[region].Again}
+			all[region] = standing{Again: d.before[region].Again}
 		}
 	}
 	for _, peer := range d.peers {

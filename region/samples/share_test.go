@@ -301,6 +301,17 @@ func TestARequestThatIsTooLargeForTheLinkIsHalved(t *testing.T) {
 	}
 }
 
+// dropLedgers makes s a row of release 0.3.0, which has each region's line in its standing.
+func dropLedgers(s *Sharing) {
+	for class, standings := range s.Classes {
+		for name, is := range standings {
+			is.Allows = s.Ledgers[class][name].Regions
+			standings[name] = is
+		}
+	}
+	s.Ledgers = nil
+}
+
 // Release 0.3.0 has stored the row without its ledgers, and so without their versions.
 func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
 	f := newFederation(t)
@@ -311,7 +322,7 @@ func TestAFormerLeaderBringsNoWiderLineBack(t *testing.T) {
 	f.settle(everyRegion...)
 	f.set("eu", "a", "eu us")
 	f.settle("eu", "us")
-	f.sharing["us"].Ledgers = nil
+	dropLedgers(f.sharing["us"])
 	f.sharing["us"].Offers["eu"].Lines[classOf("a")] = line{Regions: []string{"eu", "us"}, Admitted: true}
 	f.settle("us", "ap")
 	if err := f.sharing["us"].checkHistory("us", "ap", "a"); !errors.Is(err, region.ErrWithheld) {
@@ -331,7 +342,7 @@ func TestAFormerLeaderCanNarrowTheLineOfAFarRegion(t *testing.T) {
 	}
 	f.settle(everyRegion...)
 	s := f.sharing["ap"]
-	s.Ledgers = nil
+	dropLedgers(s)
 	if !s.ledger(everyone).Has("eu") {
 		t.Error("eu is forgotten")
 	}
