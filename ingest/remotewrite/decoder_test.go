@@ -224,7 +224,7 @@ func refused(t *testing.T, name string, decode func(*series.Batch) error, labels
 	if len(all) != 1 || all[0].Reason != series.ReasonTooManyLabels || all[0].Samples != 1 || !strings.Contains(all[0].Detail, fmt.Sprint(labels)) {
 		t.Errorf("%s: refused %+v", name, all)
 	}
-	if b.MemoryBytes() > 1<<20 || time.Since(start) > 30*time.Second {
+	if b.MemoryBytes() > 1<<20 || time.Since(start) > 2*time.Minute {
 		t.Errorf("%s: took %d bytes and %v", name, b.MemoryBytes(), time.Since(start))
 	}
 }

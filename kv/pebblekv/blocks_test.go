@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/kv"
 )
 
@@ -172,7 +173,9 @@ func TestCancelledCompactionIsNoFailure(t *testing.T) {
 
 // TestUnreadableTableCostsNoWork damages what the engine needs to open a table, and expects
 // it neither to try without a pause nor to say so each time.
-func TestUnreadableTableCostsNoWork(t *testing.T) {
+func TestUnreadableTableCostsNoWork(t *testing.T) { bubble.Test(t, unreadableTableCostsNoWork) }
+
+func unreadableTableCostsNoWork(t *testing.T) {
 	files := vfs.NewMem()
 	s := mustOpen(t, testDir, testOptions(t, files))
 	ingestOne(t, s, "a", "1")
