@@ -90,7 +90,7 @@ type Hints struct {
 	ClockSkew time.Duration `json:"clockSkew,omitempty"`
 	// Reopened is the log index at which dropped days were last opened again. Figures.Horizon is from after it.
 	Reopened uint64 `json:"reopened,omitempty"`
-	// DiskSpare is the free bytes above its disk's reserve, or 0 if they are not known. Nodes up to 0.6.0 send none.
+	// DiskSpare is the free bytes above its disk's reserve, or 0 if they are not known.
 	DiskSpare int64 `json:"diskSpare,omitempty"`
 }
 
@@ -169,5 +169,5 @@ type heartbeat struct {
 	Ahead    *int64  `json:"ahead,omitempty"`    // how the sender sees the receiver's clock: see offset
 	Deaf     bool    `json:"deaf,omitempty"`     // the sender gets no packets from the receiver
 	Stream   bool    `json:"stream,omitempty"`   // this heartbeat is no packet
-	To       string  `json:"to,omitempty"`       // where packets for the receiver go; nodes up to 0.7.0 send none
+	To       string  `json:"to,omitempty"`       // where packets for the receiver go
 }

@@ -16,10 +16,7 @@ import (
 
 // writeHosts writes a node's /etc/hosts in place, so that a running node sees the change.
 func (s *storm) writeHosts(n *node) (path string) {
-	text := "127.0.0.1 localhost\n"
-	if n.Binary == program { // Releases up to 0.7.0 do not start with this line of Debian's installer.
-		text += "127.0.1.1 " + n.Name + "\n"
-	}
+	text := "127.0.0.1 localhost\n127.0.1.1 " + n.Name + "\n" // Debian's installer writes these lines.
 	for _, o := range s.all() {
 		text += o.host() + " " + o.Name + "\n"
 	}
@@ -36,17 +33,12 @@ func (s *storm) onHost(n *node, cmd *exec.Cmd) *exec.Cmd {
 	return shell
 }
 
-// addressFlags leave it to a member to find its address. Releases up to 0.7.0 would take that of docker0.
+// addressFlags leave it to a member to find its address.
 func (n *node) addressFlags() []string {
-	switch {
-	case n.network == nil || n.Cluster == nil:
+	if n.network == nil || n.Cluster == nil {
 		return nil
-	case n.Binary == program:
-		return []string{"--cluster.listen=:7481"}
-	case n.second:
-		return nil // It listens where its name leads.
 	}
-	return []string{"--cluster.address=" + n.Between}
+	return []string{"--cluster.listen=:7481"}
 }
 
 // hearsAllAfter returns an error unless the node has heard every member after a time, and lists no problem.

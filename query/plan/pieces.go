@@ -24,7 +24,7 @@ type Piece struct {
 	// of Width.
 	From []Source
 	// SamplesFrom is the time from which on all samples exist too. It is 0 unless MetricsQL's
-	// window function may read them. Release 0.7.0 refuses it.
+	// window function may read them.
 	SamplesFrom int64 `json:",omitempty"`
 }
 

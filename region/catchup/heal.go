@@ -104,7 +104,7 @@ func (t *term) narrowLosses() error {
 	return nil
 }
 
-// textNarrowed stays as it is, because release 0.4.0 knows a narrowed gap by it.
+// textNarrowed is the text of a gap that a refill has narrowed.
 const textNarrowed = "a store was restored or given up, and the other regions may not have had its last writes"
 
 // healed returns the tenants whose refill after a loss has ended, and the last contact before the loss.

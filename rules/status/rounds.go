@@ -15,7 +15,7 @@ type Defaults struct {
 	QueryOffset float64 `json:"queryOffset"`
 	// Lookback is for how long a rule sees a sample.
 	Lookback float64 `json:"lookback,omitempty"`
-	// Dialect is rules.dialect, and QueryDialect is query.dialect. Release 0.6.0 tells neither.
+	// Dialect is rules.dialect, and QueryDialect is query.dialect.
 	Dialect      string `json:"dialect,omitempty"`
 	QueryDialect string `json:"queryDialect,omitempty"`
 }

@@ -26,7 +26,7 @@ type Retention struct {
 	unstated unstated
 }
 
-// GraceSetting is unknown to the first versions, which refuse a cluster's settings that have it.
+// GraceSetting is the name of Retention.Grace.
 const GraceSetting = "retention.grace"
 
 const graceDefault = "1d"

@@ -20,8 +20,8 @@ import (
 // A driver avoids a node after an error with a newer version, until the next reply to its hello.
 // So errors and replies take their version from one source, and each new version ends all waits.
 //
-// Replies have no electionId. A driver that has seen one refuses every primary without it, such
-// as a node of release 0.6.0, and every primary with a lower one, such as a restored cluster.
+// Replies have no electionId. A driver that has seen one refuses every primary without it,
+// and every primary with a lower one, such as a restored cluster.
 
 const (
 	// helloWaitMax bounds maxAwaitTimeMS. Drivers accept an early reply.
