@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/valyala/fasthttp"
@@ -160,6 +161,14 @@ func checkDeletion(c *call, rule strict.Rule) error {
 		narrows := name == "start" || name == "end" || strict.IsFilter(name)
 		if narrows && slices.Contains(p.all(name), "") {
 			return fmt.Errorf("%s is empty: give it a value, or leave it out", name)
+		}
+	}
+	for _, name := range []string{"start", "end"} {
+		for _, text := range p.all(name) {
+			// As Unix time, such a date lies in 1970.
+			if day, err := time.Parse("20060102", text); err == nil && day.Year() >= 1990 && day.Year() < 2300 {
+				return fmt.Errorf("%s=%s looks like a date, and would count as seconds: write %s", name, text, day.Format(time.RFC3339))
+			}
 		}
 	}
 	for _, pair := range p.all("extra_label") {

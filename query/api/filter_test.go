@@ -198,6 +198,7 @@ func TestADeletionRefusesWhatWouldWidenIt(t *testing.T) {
 		"extra_labels=team=a": "unknown parameter", "extra-label=team=a": "unknown parameter", "end=1&end=2": "given twice",
 		"start=&end=2": "start is empty", "start=1&end": "end is empty", "extra_label=": "extra_label is empty",
 		"extra_filters[]=&extra_label=team=a": "extra_filters[] is empty", "extra_label=team=": "has no value",
+		"start=20261220": "write 2026-12-20T00:00:00Z",
 	} {
 		for _, path := range []string{"admin/tsdb/delete_series", "admin/deletions/preview", "admin/archive/delete"} {
 			for _, request := range []narrowed{{url: parameters, form: "match[]=pay"}, {form: "match[]=pay&" + parameters}} {
