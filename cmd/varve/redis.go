@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/varve-db/varve/internal/connect"
+	"github.com/varve-db/varve/internal/intake"
 	"github.com/varve-db/varve/internal/terminal"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/transfer"
@@ -67,10 +68,13 @@ func (l *redisLogin) server(address string) (redis.Server, error) {
 	s.Password = cmp.Or(s.Password, l.Password)
 	if l.PasswordFile != "" {
 		secret, err := os.ReadFile(l.PasswordFile)
+		if err == nil {
+			secret, err = intake.Whole(secret)
+		}
 		if err != nil {
 			return s, err
 		}
-		s.Password = strings.TrimRight(strings.TrimPrefix(string(secret), "\ufeff"), "\r\n")
+		s.Password = strings.TrimRight(string(secret), "\n")
 	}
 	secure, err := l.TLS()
 	s.TLS = cmp.Or(secure, s.TLS)

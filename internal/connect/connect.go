@@ -2,7 +2,7 @@
 // credentials, certificates and a tenant, all of them in files or the environment,
 // so that no secret is seen in a list of processes.
 //
-// Above: cmd/varve. Below: net/http.
+// Above: cmd/varve. Below: net/http, internal/intake.
 // Concurrency: the clients may be used together; Options belong to one command.
 // Read connect.go, then redirect.go and proxy.go for what a reverse proxy may answer.
 package connect
@@ -21,6 +21,8 @@ import (
 	"os"
 	"strings"
 	"sync"
+
+	"github.com/varve-db/varve/internal/intake"
 )
 
 // Options are how a server is reached. The zero value sends no credentials.
@@ -173,6 +175,9 @@ func readSecret(path, given string) (string, error) {
 		return strings.TrimRight(given, "\r\n"), nil
 	}
 	text, err := os.ReadFile(path)
+	if err == nil {
+		text, err = intake.Whole(text)
+	}
 	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)
 	}

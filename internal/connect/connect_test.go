@@ -112,3 +112,9 @@ func TestEachRequestHasTheNewestToken(t *testing.T) {
 		}
 	}
 }
+
+func TestASecretIsReadAsPowerShellSavesIt(t *testing.T) {
+	if got, err := readSecret(write(t, "\xff\xfea\x00b\x00\r\x00\n\x00"), ""); got != "ab" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}

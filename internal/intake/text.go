@@ -80,7 +80,10 @@ func (o *Opener) open(t *Text, r io.Reader, account *memory.Account) error {
 	// The decoder copies a text twice, in small pieces. Ordinary requests cannot have a mark, and are spared that.
 	if len(start) > 0 && start[0] >= markUTF8[0] {
 		t.grows = t.grows || start[0] != markUTF8[0]
-		_, err = o.readFrom(t, transform.NewReader(t.src, unicode.BOMOverride(transform.Nop)))
+		start, err = o.readFrom(t, transform.NewReader(t.src, unicode.BOMOverride(transform.Nop)))
+		if err == nil && bytes.HasPrefix(start, []byte(markUTF8)) { // A program has read a mark as text, and saved it behind its own.
+			_, err = t.src.Discard(len(markUTF8))
+		}
 	}
 	return err
 }
@@ -124,6 +127,9 @@ func compressionOf(start []byte) (Compression, bool) {
 func checkText(start []byte) error {
 	if _, packed := compressionOf(start); packed {
 		return fmt.Errorf("%w: it is compressed twice: unpack it once", ErrForeign)
+	}
+	if len(start) >= 2 && (start[0] == 0) != (start[1] == 0) {
+		return fmt.Errorf("%w: it has zero bytes, as UTF-16 without a byte-order mark has: save it as UTF-8", ErrForeign)
 	}
 	for _, f := range foreign {
 		if bytes.HasPrefix(start, []byte(f.start)) {

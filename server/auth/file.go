@@ -234,6 +234,9 @@ func readSecret(path string) ([]byte, error) {
 	}
 	defer file.Close()
 	text, err := io.ReadAll(io.LimitReader(file, secretMax))
+	if err == nil {
+		text, err = intake.Whole(text)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}

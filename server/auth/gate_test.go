@@ -231,7 +231,7 @@ func TestKeysOfPairsDiffer(t *testing.T) {
 
 func TestChangedFilesAreReadAgain(t *testing.T) {
 	c := newClock()
-	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token, scopes: [read]}]", "agent.token", token)
+	path := folder(t, "web.yml", "tokens: [{name: agent, token_file: agent.token, scopes: [read]}]", "agent.token", "\ufeff"+token+"\r\n") // as Notepad saves it
 	g, err := Open(path, Options{Now: c.now})
 	if err != nil {
 		t.Fatal(err)
