@@ -282,7 +282,7 @@ func (s *Service) checkpoints(ctx context.Context, parts []*partCall) (_ *backup
 
 // holdTransactions keeps transactions whole in the checkpoints that are taken under a map before release.
 func (s *Service) holdTransactions(ctx context.Context, m *placement.Map) (release func() error, err error) {
-	if len(m.Placed) == 0 { // All keys lie on the first shard, and the others may be of an older version.
+	if len(m.Placed) == 0 { // All keys lie on the first shard.
 		return func() error { return nil }, nil
 	}
 	return s.options.Hold(ctx, m.Serving())

@@ -127,7 +127,7 @@ func Doubles(nodes []NodeStatus) (found []Problem) {
 		if a.Name != b.Name || inOtherLogs {
 			continue
 		}
-		advice := "Do not stop or empty a running " + a.Name + ". Upgrade all nodes, and start a node of another name with an empty " +
+		advice := "Do not stop or empty a running " + a.Name + ". Start a node of another name with an empty " +
 			"folder, unless a learner runs. It replaces the silent voter"
 		if a.State == cluster.Up.String() && b.State == a.State {
 			advice = "While all other nodes are up, restart one of the two with its folder and an unused cluster.name"

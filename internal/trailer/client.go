@@ -18,7 +18,7 @@ const (
 
 // ErrDropped means that nobody can tell whether a response is complete.
 var ErrDropped = errors.New("cannot tell whether the result is complete: the server reports that in HTTP trailers, " +
-	"and none came through the proxy; connect without the proxy, or upgrade all nodes of the server")
+	"and none came through the proxy; connect without the proxy")
 
 // Ask has a request ask for the trailers in the body. Its response has to go through Receive.
 func Ask(request http.Header) { request.Set(Header, rand.Text()) }

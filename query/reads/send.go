@@ -187,6 +187,6 @@ func (r *Recorder) Findings(context.Context) []health.Finding {
 	return []health.Finding{{
 		Part: "data", Kind: "reads-pending", Severity: health.Warning, Since: r.failing, Link: "#/cardinality",
 		Text:   fmt.Sprintf("The record of which metrics are read cannot be stored: %v.", r.failure),
-		Advice: "Free disk space, finish the upgrade, or give shard 1 a leader. See docs/operating/NODE-FAILURES.md#metric-usage-is-not-recorded",
+		Advice: "Free disk space, or give shard 1 a leader. See docs/operating/NODE-FAILURES.md#metric-usage-is-not-recorded",
 	}}
 }

@@ -51,7 +51,7 @@ func (s *Storage) settings() []Setting {
 				"or a store that is set aside. The node joins no cluster, and runs no rules, scrapes, forwarding, retention or backups."},
 		{Name: "storage.sync", Default: "fsync", Help: "When the WAL is synced. With fsync, a write is acknowledged after its fsync. With an interval, such as interval:100ms, it is acknowledged before. That is faster on slow disks, but a crash of the process or the machine loses up to one interval.",
 			value: syncValue{&s.Sync}},
-		{Name: "storage.log-compression", Default: "auto", Help: "Compress the write-ahead log (WAL) with zstd: fewer bytes written, more CPU time. auto compresses only large writes with start timestamps, as from OpenTelemetry. It has no effect in a cluster. Varve 0.1.0 cannot read such a log.",
+		{Name: "storage.log-compression", Default: "auto", Help: "Compress the write-ahead log (WAL) with zstd: fewer bytes written, more CPU time. auto compresses only large writes with start timestamps, as from OpenTelemetry. It has no effect in a cluster.",
 			value: autoBoolValue{&s.LogCompression, &s.LogCompressionAuto}},
 		{Name: "storage.memory", Default: "auto", Help: "Memory that the node sizes its buffers, caches and garbage collector for. It is no limit on series. auto is storage.memory-limit.",
 			value: autoSizeValue{&s.Memory}},

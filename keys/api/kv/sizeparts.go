@@ -101,7 +101,7 @@ func (a *spaceAnswer) sumParts(parts []placement.Part, byShard map[placement.Num
 		}
 		cause := cmp.Or(one.Error, "its keys have just moved")
 		if sizes == nil {
-			cause = "it does not respond, or runs an older version"
+			cause = "it does not respond"
 		}
 		a.Size = a.Size.plus(&sizeAnswer{Accuracy: atLeast})
 		a.warn(fmt.Sprintf("its size lacks shard %d: %s", parts[i].Shard, cause))

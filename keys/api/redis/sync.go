@@ -226,7 +226,7 @@ func (x *fileExport) writeReplicated(n int) error {
 			}
 			expires, _ := redisdb.ParseInt(value[0])
 			if value[1] != nil && !x.file.Payload(key, max(expires, 0), value[1]) {
-				return errors.New("a node of an older version has answered: finish the upgrade")
+				return fmt.Errorf("key %.64q: its dump cannot be read", key)
 			}
 		}
 		cursor = page[0]
