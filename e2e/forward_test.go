@@ -3,10 +3,8 @@
 package e2e
 
 import (
-	"archive/tar"
 	"bytes"
 	"fmt"
-	"io"
 	"math"
 	"net/http/httptest"
 	"net/url"
