@@ -121,7 +121,11 @@ func (p *program) checkConfig(flags []string) error {
 	if webErr != nil && missing.excuse(webErr) == nil {
 		c.Web.ConfigFile, webErr = "", nil // It is neither valid nor wrong.
 	}
-	if err = errors.Join(omittedErr, c.StrictRetention(), scrapeErr, rulesErr, webErr); err == nil {
+	var storeErr error
+	if p.inImage() {
+		storeErr = checkLeftStore(config.ImageFolder, c.Storage.Path, flags)
+	}
+	if err = errors.Join(omittedErr, c.StrictRetention(), scrapeErr, rulesErr, webErr, storeErr); err == nil {
 		report.WriteString(describeValid(c))
 		for _, entry := range gate.WithoutKeys() {
 			fmt.Fprintf(&report, "note: %s: %s lacks the scope keys, so it cannot use keys, documents or topics\n", c.Web.ConfigFile, entry)
