@@ -33,12 +33,15 @@ func (l Location) Check() error {
 	return nil
 }
 
+// IsBucket reports whether the place is in S3, and so the same for all machines.
+func (l Location) IsBucket() bool { return strings.HasPrefix(l.Where, bucketScheme) }
+
 // Inside reports whether the place is a folder, or lies below it.
 func (l Location) Inside(folder string) bool {
 	path, pathErr := filepath.Abs(l.Where)
 	folder, folderErr := filepath.Abs(folder)
 	relative, err := filepath.Rel(folder, path)
-	return !strings.HasPrefix(l.Where, bucketScheme) && errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
+	return !l.IsBucket() && errors.Join(pathErr, folderErr, err) == nil && filepath.IsLocal(relative)
 }
 
 // arguments returns what follows --from= or --to= in a command, from any working directory.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"time"
 
@@ -74,4 +75,19 @@ func (s Schedule) Next(t time.Time) (next time.Time) {
 		}
 	}()
 	return expression.Next(t.UTC())
+}
+
+// Span returns the age at which the next backup is removed if so many are kept. Without a bound it is the longest Duration.
+func (s Schedule) Span(now time.Time, keep int) time.Duration {
+	const stepsMax = 1000 // The further steps count as their average.
+	first, steps := s.Next(now), min(keep, stepsMax)
+	last := first
+	for i := 0; i < steps && !last.IsZero(); i++ {
+		last = s.Next(last)
+	}
+	if keep == 0 || last.IsZero() {
+		return math.MaxInt64
+	}
+	seconds := last.Sub(first).Seconds() * float64(keep) / float64(steps)
+	return time.Duration(min(seconds, float64(math.MaxInt64/time.Second))) * time.Second
 }

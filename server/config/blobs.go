@@ -8,6 +8,8 @@ import (
 	"github.com/varve-db/varve/internal/s3client"
 )
 
+const keepObjectsMax = 10 * 365 * 24 * time.Hour
+
 // Blobs says how the object store of large values is reached.
 type Blobs struct {
 	S3          S3
@@ -36,7 +38,7 @@ func (b *Blobs) validate(*Config) error {
 	return errors.Join(
 		b.S3.validate("kv"),
 		within("kv.s3.timeout", b.Timeout, 100*time.Millisecond, time.Hour),
-		within("kv.s3.keep-deleted", b.KeepObjects, time.Second, 10*365*24*time.Hour),
+		within("kv.s3.keep-deleted", b.KeepObjects, time.Second, keepObjectsMax),
 	)
 }
 
@@ -54,4 +56,14 @@ func (s S3) Options(timeout time.Duration) s3client.Options {
 func (s S3) validate(section string) error {
 	return check(!strings.ContainsAny(s.Endpoint, "/@ "),
 		"%[1]s.s3.endpoint is more than a host and a port: write it as minio.example:9000, and set %[1]s.s3.insecure for plain HTTP", section)
+}
+
+// KeepObjects returns the least time for which the object of a deleted value stays. The members of a cluster may each
+// have their own directory of backups, which the leader cannot read. So there an object stays as long as backups do.
+func (c Config) KeepObjects(inCluster bool, now time.Time) time.Duration {
+	if !inCluster || c.Backup.To == "" || c.Backup.Location().IsBucket() {
+		return c.Blobs.KeepObjects
+	}
+	backupsKept := min(c.Backup.Schedule.Span(now, c.Backup.Keep), keepObjectsMax)
+	return min(c.Blobs.KeepObjects+backupsKept, keepObjectsMax)
 }

@@ -23,8 +23,9 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part.Part, _ er
 	if err != nil {
 		return nil, large, uploads, fmt.Errorf("kv.s3.endpoint: %w", err)
 	}
+	keep := n.Config.KeepObjects(v.cluster != nil, n.Now())
 	options := blob.Options{
-		Objects: s3.New(client, s3client.PartBytes), KeepObjects: c.KeepObjects, Group: v.own, Hold: v.losses.Unaccepted,
+		Objects: s3.New(client, s3client.PartBytes), KeepObjects: keep, Group: v.own, Hold: v.losses.Unaccepted,
 		Replicated: v.transactions.Replicated(), Head: record.Head, Now: n.Now, Log: n.Log, Registerer: n.Registry,
 	}
 	if v.cluster == nil {
@@ -42,7 +43,7 @@ func (v *values) blobsParts() (store *blob.Store, large, uploads part.Part, _ er
 		Name: "large values", Jobs: []part.Job{{Name: "large values", Run: store.Run}}, Close: part.Infallible(store.Close),
 		Findings: store.Findings,
 		Follow: func(c config.Config) error {
-			store.SetKeepObjects(c.Blobs.KeepObjects)
+			store.SetKeepObjects(c.KeepObjects(v.cluster != nil, n.Now()))
 			return nil
 		},
 	}, uploads, nil
