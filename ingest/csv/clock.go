@@ -27,6 +27,8 @@ var (
 	// unpadded matches cells such as 10:9:58, which some loggers write. So are the names of ports written.
 	// HWiNFO leaves out the zeros too, but it writes a fraction of a second.
 	unpadded = regexp.MustCompile(`^\d+:(\d:\d+|\d+:\d)$`)
+	// numberLike matches times of day that are written as numbers, such as 0900, 130000 and 13.00.
+	numberLike = regexp.MustCompile(`^(([01]\d|2[0-3])([0-5]\d){1,2}|([01]?\d|2[0-3])\.[0-5]\d)$`)
 )
 
 // clockCellsMax is how many of a column's first cells are compared with clockLike.
@@ -35,6 +37,8 @@ const clockCellsMax = 200
 // clockSurvey is what the cells of a column say about times of day.
 type clockSurvey struct {
 	seen, alike int // of the first cells, and how many of them match clockLike
+	numbers     int // how many of them match numberLike
+	halves      int // and how many are AM or PM
 
 	unpadded   int  // times of day that lack their zeros
 	unlikePort bool // One of those has a part of two digits, or is a full hour.
@@ -48,6 +52,12 @@ func (c *clockSurvey) addCell(cell []byte) {
 		c.seen++
 		if clockLike.Match(cell) {
 			c.alike++
+		}
+		if numberLike.Match(cell) {
+			c.numbers++
+		}
+		if _, isHalf := halfNotation.parse(cell, time.UTC); isHalf {
+			c.halves++
 		}
 	}
 }
@@ -92,6 +102,33 @@ func (s *survey) mayBeClock() bool {
 	return namedAsClock || 2*s.clocks.alike >= s.clocks.seen
 }
 
+// mayBeClockAsNumber reports whether a column of numbers may have times of day. With one row a day, a time such as 12.34
+// is rather a duration.
+func (s *survey) mayBeClockAsNumber(daysRecur bool) bool {
+	allFit := s.cells > 0 && s.clocks.numbers == s.clocks.seen
+	return allFit && clockHeaders.MatchString(s.header) && (daysRecur || !strings.Contains(s.example, "."))
+}
+
+// halfNotation reads AM as the hour 0, and PM as the hour 12.
+var halfNotation = notationOf("PM")
+
+func (c Column) isHalf() bool { return c.Kind == Time && c.moment.layout == halfNotation.layout }
+
+// findHalves reads a column of AM and PM that directly follows the times. As a label it would leave afternoons in the morning.
+func (g *Guess) findHalves(columns []survey) {
+	for i := len(columns) - 1; i > 0; i-- {
+		if g.Columns[i].Kind == Time {
+			return
+		}
+		s, before := &columns[i], g.Columns[i-1]
+		allHalves := s.cells > 0 && s.clocks.halves == s.clocks.seen
+		if allHalves && before.Kind == Time && before.moment.hasClock() && before.moment.local() && !g.wantsLabel(s.header, i) {
+			g.Columns[i] = Column{Kind: Time, Name: "custom:" + halfNotation.layout, moment: halfNotation}
+			return
+		}
+	}
+}
+
 // hasNames reports whether the header says that the cells are names, whatever they look like.
 func (s *survey) hasNames() bool {
 	return nameHeaders.MatchString(s.header) && !timeWords.MatchString(s.header)
@@ -119,7 +156,7 @@ func (g *Guess) findClock(columns []survey, day int) (unsure int) {
 			if clock < 0 || clockHeaders.MatchString(s.header) && !clockHeaders.MatchString(columns[clock].header) {
 				clock = i
 			}
-		case unsure < 0 && s.mayBeClock():
+		case unsure < 0 && (s.mayBeClock() || s.mayBeClockAsNumber(columns[day].first.recur)):
 			unsure = i
 		}
 	}
@@ -137,7 +174,7 @@ func (s *survey) timeColumn() Column {
 // rareClocks are offered for a column that looks like times of day.
 var rareClocks = []string{
 	"15:04" + intervalEnd, "15:04:05" + intervalEnd, "3:04 PM" + intervalEnd, "15.04" + intervalEnd,
-	"15:04", "15:04:05", "15:4", "15.04.05", "15-04-05", "15h04", "15 h 04", "3 PM", "3PM", "3.04 PM", "3.04.05 PM",
+	"15:04", "15:04:05", "15:4", "15.04.05", "15.04", "1504", "150405", "15-04-05", "15h04", "15 h 04", "3 PM", "3PM", "3.04 PM", "3.04.05 PM",
 	"15:04Z07:00", "15:04:05 Z07:00", "15:04:05 -0700", "15:04:05-0700", "T15:04:05", "'15:04", "'15:04:05",
 	"15:04 Uhr", "15.04 Uhr", "15 Uhr", "15:04 h", "kl. 15.04.05", "klo 15.04.05",
 }

@@ -40,6 +40,9 @@ func TestATimeOfDayNeverBecomesALabel(t *testing.T) {
 		{"x", "9h00", "13h00", true},
 		{"x", "9 AM", "1 PM", true},
 		{"x", "9.00 am", "1.00 pm", true},
+		{"Time", "0900", "1300", true},
+		{"Time", "090000", "130000", true},
+		{"Time", "9.00", "13.00", true},
 		{"Uhrzeit", "09-00-00", "13-00-00", true},
 		{"x", "1899-12-30 09:00:00", "1899-12-30 13:00:00", true},
 	} {
@@ -50,6 +53,8 @@ func TestATimeOfDayNeverBecomesALabel(t *testing.T) {
 	}
 	for table, asks := range map[string]bool{
 		"Date,Time,v\n2024-01-31 00:00:00,09:00,1\n2024-01-31 00:00:00,13:00,2\n":  true,
+		"Date,Time,x,v\n2024-01-31,9:00:00,AM,1\n2024-01-31,1:00:00,PM,2\n":        false,
+		"Time,x,v\n2024-01-31 09:00,a.m.,1\n2024-01-31 01:00,p.m.,2\n":             false,
 		"Time,v\n2024-01-31 09:00-10:00,1\n2024-01-31 13:00-14:00,2\n":             true,
 		"Time,v\n2024-01-31 04:00-05:00,1\n2024-01-31 08:00-05:00,2\n":             false,
 		"Time,v\n\"2024-01-31, 9:00:00 a.m.\",1\n\"2024-01-31, 1:00:00 p.m.\",2\n": false,

@@ -81,6 +81,7 @@ type Decoder struct {
 	cells      splitter
 
 	clockHasOffset bool  // A column of times of day says their zone.
+	hasHalves      bool  // The last column of times has AM or PM.
 	firstRow       error // what is wrong with the first row as data, while that row counts as a header and none has followed
 
 	labels  []label
@@ -116,6 +117,7 @@ func (d *Decoder) Begin(o Options) {
 	d.clockHasOffset = slices.ContainsFunc(o.Columns, func(c Column) bool {
 		return strings.Contains(c.moment.layout, "07") && !strings.Contains(c.moment.layout, "06")
 	})
+	d.hasHalves = slices.ContainsFunc(o.Columns, Column.isHalf)
 	d.firstRow = nil
 	d.table = annotated{}
 	d.units = nil
@@ -221,7 +223,7 @@ func (d *Decoder) named(cells [][]byte) bool {
 // read takes the labels and the values of a row, and returns its time.
 func (d *Decoder) read(cells [][]byte) (at int64, err error) {
 	d.labels, d.samples = d.labels[:0], d.samples[:0]
-	var moments [2]time.Time
+	var moments [3]time.Time
 	seen := 0
 	for i, c := range d.o.Columns {
 		switch {
@@ -343,9 +345,17 @@ func (d *Decoder) moment(all []time.Time) (int64, error) {
 	case wanted == 1:
 		return d.millis(all[0]), nil
 	}
-	day, clock := all[0], all[1]
+	var half time.Time
+	if d.hasHalves {
+		half, all = all[len(all)-1], all[:len(all)-1]
+	}
+	day, clock := all[0], all[len(all)-1]
 	if day.Year() == 0 { // layouts without a year
 		day, clock = clock, day
+	}
+	hour := clock.Hour()
+	if d.hasHalves {
+		hour = hour%12 + half.Hour()
 	}
 	zone := day.Location()
 	if d.clockHasOffset {
@@ -353,7 +363,7 @@ func (d *Decoder) moment(all []time.Time) (int64, error) {
 		zone = time.FixedZone("", offset)
 	}
 	year, month, date := day.Date()
-	return d.millis(time.Date(year, month, date, clock.Hour(), clock.Minute(), clock.Second(), clock.Nanosecond(), zone)), nil
+	return d.millis(time.Date(year, month, date, hour, clock.Minute(), clock.Second(), clock.Nanosecond(), zone)), nil
 }
 
 // millis returns the timestamp of a row, and records what the timestamp cannot tell.

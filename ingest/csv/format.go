@@ -3,6 +3,7 @@ package csv
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -95,6 +96,12 @@ func ParseFormat(text string) ([]Column, error) {
 		}
 		columns[at-1] = c
 		counts[c.Kind]++
+	}
+	if half := slices.IndexFunc(columns, Column.isHalf); half >= 0 {
+		if counts[Time] == 1 || slices.ContainsFunc(columns[half+1:], func(c Column) bool { return c.Kind == Time }) {
+			return nil, fmt.Errorf("%w: the column of AM and PM must be the last of two or three columns of times", ErrFormat)
+		}
+		counts[Time]--
 	}
 	switch {
 	case counts[Metric] == 0:

@@ -234,6 +234,7 @@ func (g *Guess) decide(columns []survey, h Hints) error {
 		return err
 	}
 	unsureClock := g.findClock(columns, day)
+	g.findHalves(columns)
 	used := map[string]bool{}
 	metrics, named := 0, -1
 	var numeric []*survey
