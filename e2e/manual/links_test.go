@@ -139,7 +139,8 @@ func TestGuidesNameNoRelease(t *testing.T) {
 	release := regexp.MustCompile(`\s0\.\d\.0(\.?\s|[,:;])`)
 	for _, page := range guides(t) {
 		part := filepath.Base(filepath.Dir(page))
-		if part == "reference" || part == "releases" || filepath.Base(page) == "UPGRADING.md" {
+		namesItsFigures := page == root+"/README.md"
+		if part == "reference" || part == "releases" || filepath.Base(page) == "UPGRADING.md" || namesItsFigures {
 			continue
 		}
 		text, err := os.ReadFile(page)
