@@ -49,9 +49,12 @@ const (
 const CorrectionRun = "correction"
 
 // Corrects reports whether g is the pending gap of a correction, in which samples may also be doubled.
-func (g *Gap) Corrects() bool {
-	_, run, _ := strings.Cut(g.Source, "-")
-	return g.Cause == Import && g.Pending() && strings.HasPrefix(run, CorrectionRun)
+func (g *Gap) Corrects() bool { return g.Cause == Import && g.Pending() && IsCorrection(g.Source) }
+
+// IsCorrection reports whether the source of an import's gap is a run of varve correct.
+func IsCorrection(source string) bool {
+	_, run, _ := strings.Cut(source, "-")
+	return strings.HasPrefix(run, CorrectionRun)
 }
 
 // Policy returns that of the gap's cause. Unlike other imports, a correction holds rules as a takeover does.

@@ -104,6 +104,16 @@ func TestDenials(t *testing.T) {
 	}
 }
 
+func TestOnlyAnAdministratorHoldsAlertsByACorrection(t *testing.T) {
+	n := startFull(t, t.TempDir(), func(c *config.Config, _ *Options) { c.Web.ConfigFile = guarded(t) })
+	report := func(id, token string) answer {
+		return n.do("POST", "/api/v1/gaps/import?state=running&min=0&max=1&id="+id, "", "Authorization", "Bearer "+tokenOf(token))
+	}
+	report("a-correction1", "write").want(t, "a sender's correction", 403, "needs the scope admin")
+	report("a-1", "write").want(t, "a sender's import", 200, "")
+	report("a-correction1", "team").want(t, "an administrator's correction", 200, "")
+}
+
 func TestPasswordsAreNotTriedForever(t *testing.T) {
 	n := openNode(t, func(c *config.Config, _ *Options) { c.Web.ConfigFile = guarded(t) }, fakeParts()).serve().awaitReady()
 	last := answer{}

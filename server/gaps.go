@@ -12,6 +12,7 @@ import (
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/gap"
 	"github.com/varve-db/varve/replica/gaps"
+	"github.com/varve-db/varve/server/auth"
 	"github.com/varve-db/varve/server/config"
 	"github.com/varve-db/varve/server/front"
 	"github.com/varve-db/varve/server/part"
@@ -79,7 +80,14 @@ func gapRoutes(keeper *gaps.Keeper, known *tenant.Registry) []api.Route {
 	write = write.Accepting(gaps.ImportParameters)
 	write.Accepts = write.Accepts.WithFilters().WithRepeated("reads")
 	progress := func(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
-		name := front.CallerOf(ctx).Name
+		who := front.CallerOf(ctx)
+		if gap.IsCorrection(string(ctx.QueryArgs().Peek("id"))) && !who.Identity.May(auth.Admin) {
+			if who.Protected() {
+				return nil, api.Refuse(fasthttp.StatusForbidden, "forbidden", "%s", front.ProtectedMessage)
+			}
+			return nil, api.Refuse(fasthttp.StatusForbidden, "forbidden", "a correction holds back alerts, so it needs the scope admin")
+		}
+		name := who.Name
 		if _, err := known.Register(name); errors.Is(err, tenant.ErrTooMany) {
 			return nil, api.Refuse(fasthttp.StatusForbidden, "forbidden", "tenant %q: %v", name, err)
 		} else if err != nil {
