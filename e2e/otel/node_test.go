@@ -51,7 +51,7 @@ func TestSendersWithAToken(t *testing.T) {
 	fleet.startHost("web-2", "grpc.yaml")
 	fleet.startShop()
 	fleet.request(1, http.MethodPost, fleet.addresses["storefront-1"]+"/cart", http.StatusOK)
-	for label, values := range map[string]string{"agent": `["web-1","web-2"]`, "instance": `"checkout-1"`, "job": `"storefront"`} {
+	for label, values := range map[string]string{"host_name": `["web-1","web-2"]`, "instance": `"checkout-1"`, "job": `"storefront"`} {
 		processtest.Await(t, "the label "+label+" has "+values, func() bool {
 			_, reply := node.Do(http.MethodGet, "/api/v1/label/"+label+"/values", "", "Authorization", "Bearer "+token)
 			return strings.Contains(reply, values)

@@ -44,7 +44,7 @@ func TestRecordProtocols(t *testing.T) {
 
 	fleet := newFleet(t, func(string) string { return server.URL })
 	fleet.variables = []string{"GRPC=" + server.Listener.Addr().String()}
-	fleet.startHost(recorded.HostPrefix+"1", "protocols.yaml")
+	fleet.startHost(recorded.HostPrefix+"1", "optional.yaml", "protocols.yaml")
 	fleet.start("influx", "exec ./influx $VARVE_URL/influx "+recorded.HostPrefix+"1")
 	fleet.startScrapers(server.URL)
 

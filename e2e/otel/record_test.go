@@ -36,10 +36,10 @@ func TestRecord(t *testing.T) {
 	fleet := newFleet(t, tap.url)
 	fleet.named = true
 	for _, host := range senders[recorded.Hosts] {
-		fleet.startHost(host)
+		fleet.startHost(host, "optional.yaml")
 	}
 	fleet.startShop()
-	fleet.startHost("shop-1", "processes.yaml")
+	fleet.startHost("shop-1", "optional.yaml", "processes.yaml")
 	time.Sleep(2 * exportInterval) // The hosts' recordings are to last five minutes.
 	fleet.shop(recorded.Rounds, func(int) {})
 

@@ -8,8 +8,6 @@ receivers:
       filesystem:
       load:
       memory:
-        metrics:
-          system.memory.limit: {enabled: true}
       network:
       paging:
       processes:
@@ -18,7 +16,6 @@ processors:
   resource:
     attributes:
       - {key: host.name, value: "${env:HOST_NAME}", action: upsert}
-      - {key: agent, from_attribute: host.name, action: upsert}
   batch:
 exporters:
   otlp_http:
