@@ -11,6 +11,8 @@ var advice = map[string]string{
 	"rules-fail":    "Remove the cause of each error: these rules may hide alerts. See docs/operating/TROUBLESHOOTING.md#rules-fail-or-are-late",
 	"rules-lag": "Remove the cause of each wait. A group skips an evaluation that has waited for 24 hours. " +
 		"See docs/metrics/AGGREGATION.md#a-group-lags",
+	"receiver-fails": "Correct the templates, check them with varve check-config, and reload. " +
+		"See docs/metrics/ALERTS.md#an-alert-does-not-arrive",
 	"targets-down": "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"jobs-fail":    "Correct the service discovery and the relabeling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"hosts-disappeared": "Start each host, or run varve hosts retire NAME. Give each sender its own label agent. " +

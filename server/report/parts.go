@@ -146,7 +146,6 @@ func (l *line) omitted(ctx context.Context) {
 			f := l.say(health.Warning, "receiver-fails", "A template of the Alertmanager cannot work")
 			f.Part, f.Link = "notifications", "#/alerts"
 			f.Details = details(section.Reason)
-			f.Advice = "Correct the templates, check them with varve check-config, and reload."
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package shardtest
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -19,13 +20,20 @@ type filteringProxy struct {
 	next               http.RoundTripper
 	spared             string
 	parameters, policy string
+	ofDeletions        string // replaces parameters that a deletion refuses
 }
 
 func (p filteringProxy) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Hostname() != p.spared {
 		r = r.Clone(r.Context())
-		r.URL.RawQuery += "&" + p.parameters
-		r.Header.Set("X-Prom-Label-Policy", p.policy)
+		parameters := p.parameters
+		if strings.Contains(r.URL.Path, "/deletions/") {
+			parameters = cmp.Or(p.ofDeletions, parameters)
+		}
+		r.URL.RawQuery += "&" + parameters
+		if p.policy != "" {
+			r.Header.Set("X-Prom-Label-Policy", p.policy)
+		}
 	}
 	return p.next.RoundTrip(r)
 }
@@ -54,7 +62,7 @@ func (r readFixture) compareFiltered(node int) {
 	direct := r.client.Transport
 	defer func() { r.client.Transport = direct }()
 	for _, proxy := range []filteringProxy{
-		{parameters: "extra_label=secret=&extra_label=other="},
+		{parameters: "extra_label=secret=&extra_label=other=", ofDeletions: "extra_filters[]=" + url.QueryEscape(`{secret=""}`)},
 		{parameters: "extra_filters[]=" + url.QueryEscape(`{odd="1" or i=~"[0-9]+"}`)},
 		{policy: `anonymous:{odd="0"},anonymous:{odd="1"}`},
 	} {
