@@ -14,6 +14,7 @@
 //     The next best label sets fill the leads of a ratio (alternatives.go).
 //
 // If the expression names a pod or a workload of Kubernetes, its own reason and rollout lead (workload.go, reasons.go).
+// If it names a namespace, the rollout of the pods that changed leads, and the rest of the cluster gives no leads.
 //
 // ADR 0105 has the reasons for this design.
 //

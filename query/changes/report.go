@@ -106,6 +106,8 @@ type origin struct {
 
 // Rollout is a replacement of pods, or of their version. The points of its finding count the new pods.
 type Rollout struct {
+	// Workload is the Deployment or the like that owns the pods, if kube-state-metrics reports it.
+	Workload string `json:"workload,omitempty"`
 	// From and Until are whole minutes. There was no new pod at From, and the most were reached by Until.
 	From  int64 `json:"from"`
 	Until int64 `json:"until"`

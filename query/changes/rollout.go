@@ -153,6 +153,9 @@ func (s *search) rankRollouts(ctx context.Context) error {
 	defer cancel()
 	for _, f := range s.rollouts {
 		values, err := s.line(early, f.Query, s.grid)
+		if err == nil {
+			err = s.nameRollout(early, f)
+		}
 		if err != nil && (early.Err() != nil || skippable(err)) {
 			s.note("Some rollouts are left out, because %v.", err)
 			break

@@ -72,7 +72,7 @@ type search struct {
 	// rows has the most rows that a table had, by metric and job. Areas overlap, and nothing may count twice.
 	rows      map[string]map[string]int
 	otherJobs map[string]bool
-	// workload is nil unless the expression is about one workload of Kubernetes.
+	// workload is nil unless the expression is about one workload or one namespace of Kubernetes.
 	workload *workload
 }
 

@@ -103,9 +103,13 @@ func (f *Finding) template(g grid) string {
 func clock(t int64) string { return time.Unix(t, 0).UTC().Format("15:04 UTC") }
 
 func (r *Rollout) template() string {
-	text := fmt.Sprintf("A rollout started %d pods", r.New)
-	if r.New == 1 {
-		text = "A rollout started 1 pod"
+	text := "A rollout"
+	if r.Workload != "" {
+		text = "The rollout of " + r.Workload
+	}
+	text += fmt.Sprintf(" started %d pod", r.New)
+	if r.New != 1 {
+		text += "s"
 	}
 	if r.Version != "" {
 		text += " with version " + r.Version

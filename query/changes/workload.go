@@ -15,13 +15,14 @@ import (
 // The search "What changed?" takes a PromQL expression and a time range, and ranks the likely causes of a change. This
 // file handles an expression about one Kubernetes workload, such as a Deployment. It puts that workload's own failures
 // and rollout first, and keeps unrelated changes elsewhere in the cluster from being named as causes. search.go calls
-// findWorkload before it scans the metrics, and leadWithWorkload at the end.
+// findWorkload before it scans the metrics, and leadWithWorkload at the end. An expression about one namespace is
+// treated like one about a workload without a reason.
 //
 // A Finding is one entry of the report, usually a group of series that changed. The leads are the best three findings.
 // A reason is a finding for a failure that Kubernetes reports, such as OOMKilled (reasons.go). The baseline is the time
 // before the user's range, with which the search compares.
 
-// workload is the Kubernetes workload that an expression is about.
+// workload is the Kubernetes workload that an expression is about. For a whole namespace, it has no name and no pods.
 type workload struct {
 	cluster, namespace, name string
 	// pods are all pods that the workload had in the baseline and the range. named are those that the expression
@@ -99,15 +100,23 @@ func (all filters) exact() string {
 	return ""
 }
 
-// findWorkload sets s.workload if the expression selects one workload or some of its pods. It also finds that
-// workload's reasons and rollouts. If that takes too long or exceeds a query limit, the search goes on with a note.
+// choose reports whether a matcher asks for certain values, unlike pod!="" or pod=~".*".
+func (all filters) choose() bool {
+	return slices.ContainsFunc(all, func(m *labels.Matcher) bool {
+		return !m.Matches("") && (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp)
+	})
+}
+
+// choosePods reports whether the matchers ask for certain pods, or for their owners.
+func (all filters) choosePods() bool {
+	return all.on(slices.Concat([]string{"pod"}, ownerLabels, nameLabels)...).choose()
+}
+
+// findWorkload sets s.workload if the expression selects one workload, some of its pods, or one namespace. It also finds
+// their reasons and rollouts. If that takes too long or exceeds a query limit, the search goes on with a note.
 func (s *search) findWorkload(ctx context.Context) error {
 	all := filtersOf(s.expr)
-	// chooses is true for a matcher that asks for certain values, unlike pod!="" or pod=~".*".
-	chooses := func(m *labels.Matcher) bool {
-		return !m.Matches("") && (m.Type == labels.MatchEqual || m.Type == labels.MatchRegexp)
-	}
-	if !slices.ContainsFunc(all.on(slices.Concat([]string{"pod"}, ownerLabels, nameLabels)...), chooses) {
+	if !all.choosePods() && !all.on("namespace").choose() {
 		return nil
 	}
 	// This step may use only a part of the search's time.
@@ -121,12 +130,15 @@ func (s *search) findWorkload(ctx context.Context) error {
 	return err
 }
 
-// readWorkload runs the queries of findWorkload. It leaves s.workload nil if the matchers select several workloads, or
-// none.
+// readWorkload runs the queries of findWorkload. It leaves s.workload nil if the matchers select several namespaces, or
+// nothing.
 func (s *search) readWorkload(ctx context.Context, all filters) error {
 	found, err := s.selectedWorkloads(ctx, all)
-	if err != nil || len(found) > 1 {
+	if err != nil {
 		return err
+	}
+	if len(found) > 1 || !all.choosePods() {
+		return s.readNamespace(ctx, all, found)
 	}
 	w := s.workloadWithoutOwners(all)
 	if len(found) == 1 {
@@ -142,9 +154,27 @@ func (s *search) readWorkload(ctx context.Context, all filters) error {
 	if len(found) == 0 {
 		return nil
 	}
-	// Look for rollouts now, in two metrics of kube-state-metrics. In a large cluster the general scan may run out of
-	// time before it reaches them. And new pods that fail export no metrics of their own that would show the rollout.
-	s.scope = w.matchers(oneOf("pod", w.pods, ""))
+	return s.readRollouts(ctx, w.matchers(oneOf("pod", w.pods, "")))
+}
+
+// readNamespace sets s.workload to the namespace of the selected workloads, if they have the same. The expression must
+// ask for it: a node exporter or a proxy runs in one namespace too, and the causes of their changes lie in others.
+func (s *search) readNamespace(ctx context.Context, all filters, selected []*workload) error {
+	if len(selected) == 0 || !all.on("namespace").choose() {
+		return nil
+	}
+	whole := &workload{cluster: selected[0].cluster, namespace: selected[0].namespace}
+	if slices.ContainsFunc(selected, func(w *workload) bool { return w.cluster != whole.cluster || w.namespace != whole.namespace }) {
+		return nil
+	}
+	s.workload = whole
+	return s.readRollouts(ctx, whole.matchers())
+}
+
+// readRollouts looks for rollouts in two metrics of kube-state-metrics. In a large cluster the general scan may run out
+// of time before it reaches them. And new pods that fail export no metrics of their own that would show the rollout.
+func (s *search) readRollouts(ctx context.Context, scope []*labels.Matcher) error {
+	s.scope = scope
 	for _, name := range []string{"kube_pod_owner", "kube_pod_container_info"} {
 		if err := s.scan(ctx, name, nil, func(_ *view, t *table) { s.collectRollouts(name, t) }); err != nil {
 			return err
@@ -155,29 +185,46 @@ func (s *search) readWorkload(ctx context.Context, all filters) error {
 
 // selectedWorkloads returns the workloads of which the filters select a pod.
 func (s *search) selectedWorkloads(ctx context.Context, all filters) (selected []*workload, _ error) {
-	// One evaluation at the end, with a window over the baseline and the range, lists every pod of that time.
-	last := grid{end: s.grid.end, step: s.grid.step, points: 1}
-	owners := s.selector("kube_pod_owner", all.on("cluster", "namespace")) + brackets(s.grid.end-s.grid.time(0)+s.grid.step)
-	text := "group by (cluster, namespace, pod, owner_kind, owner_name, owner_is_controller) (last_over_time(" + owners + "))"
 	ofPod, ofOwner, ofName := all.on("pod"), all.on(ownerLabels...), all.on(nameLabels...)
 	byName := map[[3]string]*workload{}
-	err := s.run(ctx, text, last, func(m promql.Matrix) error {
+	err := s.readOwners(ctx, all.on("cluster", "namespace"), func(owner labels.Labels) {
+		pod, key := owner.Get("pod"), [3]string{owner.Get("cluster"), owner.Get("namespace"), workloadName(owner)}
+		w := byName[key]
+		if w == nil {
+			w = &workload{cluster: key[0], namespace: key[1], name: key[2]}
+			byName[key] = w
+		}
+		w.pods = append(w.pods, pod)
+		if ofPod.accept(pod) && ofOwner.accept(owner.Get("owner_name")) && ofName.accept(w.name) {
+			w.named = append(w.named, pod)
+		}
+	})
+	return slices.DeleteFunc(slices.Collect(maps.Values(byName)), func(w *workload) bool { return len(w.named) == 0 }), err
+}
+
+// readOwners passes on the labels of kube_pod_owner for each matching pod of the baseline and the range.
+func (s *search) readOwners(ctx context.Context, ms filters, use func(owner labels.Labels)) error {
+	// One evaluation at the end, with a window over the baseline and the range, lists every pod of that time.
+	last := grid{end: s.grid.end, step: s.grid.step, points: 1}
+	owners := s.selector("kube_pod_owner", ms) + brackets(s.grid.end-s.grid.time(0)+s.grid.step)
+	text := "group by (cluster, namespace, pod, owner_kind, owner_name, owner_is_controller) (last_over_time(" + owners + "))"
+	return s.run(ctx, text, last, func(m promql.Matrix) error {
 		for _, series := range m {
-			owner := series.Metric.Copy()
-			pod, key := owner.Get("pod"), [3]string{owner.Get("cluster"), owner.Get("namespace"), workloadName(owner)}
-			w := byName[key]
-			if w == nil {
-				w = &workload{cluster: key[0], namespace: key[1], name: key[2]}
-				byName[key] = w
-			}
-			w.pods = append(w.pods, pod)
-			if ofPod.accept(pod) && ofOwner.accept(owner.Get("owner_name")) && ofName.accept(w.name) {
-				w.named = append(w.named, pod)
-			}
+			use(series.Metric.Copy())
 		}
 		return nil
 	})
-	return slices.DeleteFunc(slices.Collect(maps.Values(byName)), func(w *workload) bool { return len(w.named) == 0 }), err
+}
+
+// nameRollout gives a rollout the name of its pods' workload, if kube_pod_owner has it.
+func (s *search) nameRollout(ctx context.Context, f *Finding) error {
+	pods := slices.Collect(maps.Keys(f.origin.places.pods))
+	if f.Labels["namespace"] == "" || len(pods) == 0 {
+		return nil
+	}
+	pod := slices.Min(pods)
+	owners := filters{equal("cluster", f.Labels["cluster"]), equal("namespace", f.Labels["namespace"]), equal("pod", pod)}
+	return s.readOwners(ctx, owners, func(owner labels.Labels) { f.Rollout.Workload = workloadName(owner) })
 }
 
 // workloadWithoutOwners builds the workload from the expression alone, for when kube_pod_owner has no matching pod.
@@ -207,6 +254,8 @@ func (w *workload) matchers(more ...*labels.Matcher) []*labels.Matcher {
 	}
 	return ms
 }
+
+func (w *workload) isNamespace() bool { return w.name == "" && len(w.pods) == 0 }
 
 // inNamespace reports whether all series of a finding are in the workload's namespace.
 func (w *workload) inNamespace(f *Finding) bool {
@@ -264,7 +313,10 @@ func (s *search) leadWithWorkload() {
 		return
 	}
 	own := slices.Clone(w.reasons)
-	precedes := func(f *Finding) bool { return w.owns(f) && f.Score > 0 }
+	precedes := func(f *Finding) bool {
+		// A namespace has many rollouts. Only one with the full score began just before the change, and in its pods.
+		return w.owns(f) && f.Score > 0 || w.isNamespace() && w.inNamespace(f) && f.Score == 1
+	}
 	// The rollout comes after the first reason. It counts only if there is a reason, or if the expression really
 	// changed (s.fault).
 	if i := slices.IndexFunc(r.Rollouts, precedes); i >= 0 && (len(own) > 0 || s.fault()) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/prometheus/model/labels"
+
 	"github.com/varve-db/varve/internal/kubetest"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/series"
@@ -82,7 +84,7 @@ func TestAPodLeadsWithItsReasonAndRollout(t *testing.T) {
 		return Request{Query: text, Start: recordedTime(13, 55), End: recordedTime(13, 58)}
 	}
 	const killed = "The container web ended with OOMKilled. It ran out of memory."
-	const rollout = "A rollout started 2 pods with version docker.io/library/ne:test between 13:52 UTC and 13:53 UTC. " +
+	const rollout = "The rollout of web started 2 pods with version docker.io/library/ne:test between 13:52 UTC and 13:53 UTC. " +
 		"The version before was docker.io/library/pause:test."
 	for _, text := range []string{
 		`max_over_time(kube_pod_container_status_waiting_reason{pod="web-f89cfc86b-ndbcs",reason="CrashLoopBackOff"}[5m])`,
@@ -99,14 +101,61 @@ func TestAPodLeadsWithItsReasonAndRollout(t *testing.T) {
 	s.wantCauses(ask(`kube_pod_status_ready{pod="coredns-868554565b-zrjq8",condition="true"}`))
 }
 
+// addRequests gives each recorded pod of the namespace shop counters of requests, in the one job of all annotated pods.
+// The pods with the prefix fail a quarter of their requests, and the others one in a hundred.
+func (s *store) addRequests(failing string) {
+	recorded, err := kubetest.Recording(kubetest.Incident)
+	if err != nil {
+		s.Fatal(err)
+	}
+	for _, r := range recorded {
+		if r.Labels.Get("__name__") != "kube_pod_owner" || r.Labels.Get("namespace") != "shop" {
+			continue
+		}
+		pod := r.Labels.Get("pod")
+		errorShare := 0.01
+		if strings.HasPrefix(pod, failing) {
+			errorShare = 0.25
+		}
+		for code, share := range map[string]float64{"200": 1 - errorShare, "500": errorShare} {
+			s.batch.AddSeries(labels.FromStrings("__name__", "requests_total", "job", "kubernetes-pods", "namespace", "shop", "pod", pod, "code", code))
+			for _, at := range r.Times {
+				s.batch.AddSample(at, 0, share*float64(at-r.Times[0])/100)
+			}
+		}
+	}
+	s.commit()
+}
+
+func TestATeamsAlertLeadsWithItsRollout(t *testing.T) {
+	s := recordedStore(t, kubetest.Incident)
+	s.addRequests("web-f89cfc86b-")
+	for _, selection := range []string{`namespace="shop"`, `namespace=~"shop|absent"`, `namespace="shop",pod=~".+-.+"`} {
+		text := fmt.Sprintf(`sum(rate(requests_total{%s,code="500"}[2m])) / sum(rate(requests_total{%[1]s}[2m])) > 0.05`, selection)
+		report, err := s.find(Request{Query: text, Start: recordedTime(13, 55), End: recordedTime(13, 58)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(report.Findings) == 0 || !strings.HasPrefix(report.Findings[0].Sentence, "The rollout of web started 2 pods") {
+			t.Errorf("%s: the rollout does not lead:%s", selection, describe(report))
+		}
+		for _, f := range report.Leads {
+			if strings.HasPrefix(f.Metric, "apiserver_") || strings.HasPrefix(f.Metric, "varve_") {
+				t.Errorf("%s: %s is a lead:%s", selection, f.Metric, describe(report))
+			}
+		}
+	}
+}
+
 func TestEachRecordedFailureLeadsWithItsReason(t *testing.T) {
 	s := recordedStore(t, kubetest.Scenarios)
+	const unready = "The pod is not ready for minutes, and Kubernetes gives no reason."
 	for workload, want := range map[string][]string{
 		"shop/cart":     {"The container app ended with OOMKilled. It ran out of memory."},
 		"shop/orders":   {"The init container migrate ended with Error."},
 		"shop/thumbs":   {"The container app cannot start: ImagePullBackOff."},
 		"shop/uploads":  {"The volume claim files is not bound.", "The scheduler finds no node for the pod."},
-		"shop/catalog":  {"The pod is not ready for minutes, and Kubernetes gives no reason.", "A rollout started 1 pod between 14:20 UTC and 14:21 UTC."},
+		"shop/catalog":  {unready, "The rollout of catalog started 1 pod between 14:20 UTC and 14:21 UTC."},
 		"team/wiki":     {"The Deployment cannot create its pods. A quota or a policy may refuse them."},
 		"batch/reindex": {"The container app ended with Error.", "The Job has failed: BackoffLimitExceeded."},
 		"shop/frontend": nil,
