@@ -32,8 +32,9 @@ A directory stands for all .json files below it or, if it has none, for its YAML
 - stands for standard input.
 The report lists each panel that is left out, changed, or drawn in another form.
 
-Importing a dashboard again updates it. A dashboard that was made or edited in Varve,
-or imported from another dashboard, is replaced only with --overwrite.
+Importing a dashboard again updates it, and a new title with the same uid renames it.
+A dashboard that was made or edited in Varve, or imported from another dashboard,
+is replaced only with --overwrite.
 If a file is refused, the command imports the other files and exits with 1.
 
 `
@@ -139,11 +140,14 @@ func (g *grafanaImport) importFile(ctx context.Context, one dashboardOutcome) (j
 	if len(one.content) > dashboardBytesMax {
 		return nil, fmt.Errorf("the file has more than %d MiB", dashboardBytesMax>>20)
 	}
-	report, err := g.post(ctx, one.content, true)
+	report, err := g.post(ctx, one.content, g.name, true)
 	if err != nil {
 		return nil, err
 	}
-	var dashboard struct{ Name string }
+	var dashboard struct {
+		Name        string
+		RenamedFrom string `json:"renamed_from"`
+	}
 	if err := json.Unmarshal(report, &dashboard); err != nil {
 		return nil, fmt.Errorf("read the response: %w", err)
 	}
@@ -151,18 +155,22 @@ func (g *grafanaImport) importFile(ctx context.Context, one dashboardOutcome) (j
 		return nil, fmt.Errorf("%s has the title %q too: import this file by itself with --name", earlier, dashboard.Name)
 	}
 	g.fileByName[dashboard.Name] = one.source()
+	if _, sharesUID := g.fileByName[dashboard.RenamedFrom]; sharesUID {
+		// A copied file often keeps its uid. With a name of its own, it does not rename the earlier file's dashboard.
+		return g.post(ctx, one.content, dashboard.Name, g.dryRun)
+	}
 	if g.dryRun {
 		return report, nil
 	}
-	return g.post(ctx, one.content, false)
+	return g.post(ctx, one.content, g.name, false)
 }
 
-func (g *grafanaImport) post(ctx context.Context, content []byte, dryRun bool) (json.RawMessage, error) {
+func (g *grafanaImport) post(ctx context.Context, content []byte, name string, dryRun bool) (json.RawMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, dashboardWait)
 	defer cancel()
 	query := url.Values{"dry_run": {strconv.FormatBool(dryRun)}, "overwrite": {strconv.FormatBool(g.overwrite)}}
-	if g.name != "" {
-		query.Set("name", g.name)
+	if name != "" {
+		query.Set("name", name)
 	}
 	address := strings.TrimRight(g.url, "/") + "/api/v1/import/grafana?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(content))
@@ -248,6 +256,7 @@ func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome, total *p
 	var r struct {
 		panelCounts
 		Name, Action string
+		RenamedFrom  string `json:"renamed_from"`
 		Notes        []struct{ Kind, Subject, Title, Section, Reason string }
 	}
 	if err := json.Unmarshal(one.Report, &r); err != nil {
@@ -255,6 +264,9 @@ func (g *grafanaImport) writeOutcome(w io.Writer, one dashboardOutcome, total *p
 	}
 	if g.dryRun {
 		r.Action = "would be " + r.Action
+	}
+	if r.RenamedFrom != "" {
+		r.Action += fmt.Sprintf(", and renamed from %q", r.RenamedFrom)
 	}
 	line("dashboard", fmt.Sprintf("%q %s", r.Name, r.Action))
 	line("panels", r.String())

@@ -88,7 +88,8 @@ func Convert(file []byte, o Options) (Result, error) {
 		return Result{}, fmt.Errorf("no panel of the dashboard can be shown. The first panel: %s", drafts[0].omissions)
 	}
 	c.noteRest(board)
-	return Result{View: c.view, Origin: views.Origin{UID: oneLine(board.text("uid"))}, Report: c.report}, nil
+	origin := views.Origin{UID: oneLine(board.text("uid")), Named: o.Name != ""}
+	return Result{View: c.view, Origin: origin, Report: c.report}, nil
 }
 
 // viewName makes a name of the title that a path can carry.

@@ -48,7 +48,9 @@ func (h *Handler) Import(ctx *fasthttp.RequestCtx) (any, *api.Refusal) {
 	report := result.Report
 	report.DryRun = dryRun
 	in := views.Import{View: result.View, Origin: result.Origin, Overwrite: overwrite, DryRun: dryRun}
-	report.Action, refusal = h.views.Import(who, in)
+	done, refusal := h.views.Import(who, in)
+	report.Action = done.Action
+	report.RenamedFrom = done.RenamedFrom
 	return report, refusal
 }
 

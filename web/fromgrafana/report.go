@@ -16,6 +16,8 @@ type Report struct {
 	Changed int    `json:"changed"`
 	LeftOut int    `json:"left_out"`
 	Notes   []Note `json:"notes"`
+
+	RenamedFrom string `json:"renamed_from,omitempty"` // the dashboard's name before it got a new title
 }
 
 // Note is about one panel, one variable, or the whole dashboard.

@@ -5,14 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/kv"
+	"github.com/varve-db/varve/series"
 )
 
 // Origin names the dashboard of another program from which a view was made.
 type Origin struct {
 	UID string `json:"uid,omitempty"` // Old dashboards have none.
+	// Named means that the importer chose the view's name, as for a second copy. A new title does not rename such a view.
+	Named bool `json:"named,omitempty"`
 }
 
 // Import is a converted view that is to be stored under its name.
@@ -31,53 +35,86 @@ const (
 	Replaced  = "replaced"
 )
 
-// Import stores a view for a caller who has passed CheckEditor, and returns what it did.
-func (h Handler) Import(who Caller, in Import) (string, *api.Refusal) {
+// Outcome is what an import did.
+type Outcome struct {
+	Action      string
+	RenamedFrom string // the view's former name, if its dashboard has a new title
+}
+
+// Import stores a view for a caller who has passed CheckEditor.
+func (h Handler) Import(who Caller, in Import) (Outcome, *api.Refusal) {
 	e := Edit{Tenant: who.Tenant, Name: in.View.Name, Author: who.User}
 	if !in.DryRun {
 		owner, err := h.Tenants.Register(who.TenantName)
 		if err != nil {
-			return "", refusalFor(err)
+			return Outcome{}, refusalFor(err)
 		}
 		e.Tenant = owner.ID
 	}
 	wait, cancel := context.WithTimeout(context.Background(), editWait)
 	defer cancel()
-	action, err := h.Store.importView(wait, e, in)
+	done, err := h.Store.importView(wait, e, in)
 	if err == nil && !in.DryRun {
-		h.Log.Info("view imported", "tenant", who.TenantName, "view", e.Name, "action", action, "user", e.Author)
+		h.Log.Info("view imported", "tenant", who.TenantName, "view", e.Name, "action", done.Action, "renamed_from", done.RenamedFrom, "user", e.Author)
 	}
-	return action, refusalFor(err)
+	return done, refusalFor(err)
 }
 
 // importView judges and writes within one edit, so it cannot overwrite a concurrent change.
-func (s *Store) importView(ctx context.Context, e Edit, in Import) (action string, err error) {
+func (s *Store) importView(ctx context.Context, e Edit, in Import) (done Outcome, err error) {
 	if err := checkName(e.Name); err != nil {
-		return "", err
+		return Outcome{}, err
 	}
 	if err := in.View.check(); err != nil {
-		return "", fmt.Errorf("%w: %w", ErrInvalid, err)
+		return Outcome{}, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 	in.View.Imported = &in.Origin
 	e.Expects = func(uint64) bool { return true }
 	errNoWrite := errors.New("nothing is to be written")
 	err = s.edit(ctx, e, func(present Entry, batch *kv.Batch) (err error) {
-		action, err = s.judgeImport(e, in)
+		done.Action, err = s.judgeImport(e, in)
 		if err != nil {
 			return err
+		}
+		if done.Action == Created {
+			present, err = s.underFormerTitle(e.Tenant, in.Origin)
+			if err != nil {
+				return err
+			}
+			if present.Version != 0 {
+				done = Outcome{Action: Updated, RenamedFrom: present.Name}
+				e.Name = present.Name // stage renames it.
+			}
 		}
 		if err := s.stage(e, &in.View, present.Version, batch); err != nil {
 			return err
 		}
-		if in.DryRun || action == Unchanged {
+		if in.DryRun || done.Action == Unchanged {
 			return errNoWrite
 		}
 		return nil
 	})
 	if errors.Is(err, errNoWrite) {
-		return action, nil
+		return done, nil
 	}
-	return action, err
+	return done, err
+}
+
+// underFormerTitle returns the view that an earlier import of the same dashboard has made, if nobody has edited it.
+// The version is 0 if there is no such view, or if there are several.
+func (s *Store) underFormerTitle(tenant series.TenantID, origin Origin) (Entry, error) {
+	if origin.UID == "" || origin.Named {
+		return Entry{}, nil
+	}
+	all, err := s.List(tenant)
+	if err != nil {
+		return Entry{}, err
+	}
+	same := slices.DeleteFunc(all, func(e Entry) bool { return e.imported != origin })
+	if len(same) != 1 {
+		return Entry{}, nil
+	}
+	return same[0], nil
 }
 
 func (s *Store) judgeImport(e Edit, in Import) (string, error) {
@@ -94,7 +131,7 @@ func (s *Store) judgeImport(e Edit, in Import) (string, error) {
 		return Unchanged, nil
 	case old.Imported == nil:
 		conflict = "was made or edited in Varve"
-	case *old.Imported != in.Origin, in.Origin.UID == "" && !resembles(old, in.View):
+	case old.Imported.UID != in.Origin.UID, in.Origin.UID == "" && !resembles(old, in.View):
 		conflict = "was imported from another dashboard"
 	default:
 		return Updated, nil

@@ -25,13 +25,14 @@ func TestAnImportReplacesOnlyItsOwnDashboard(t *testing.T) {
 		{queries: "a b d", want: Updated},
 		{queries: "a x y", want: "another dashboard"},
 	} {
-		in := Import{View: View{Name: "shop"}, Origin: Origin{c.uid}, Overwrite: c.overwrite, DryRun: c.dryRun}
+		in := Import{View: View{Name: "shop"}, Origin: Origin{UID: c.uid}, Overwrite: c.overwrite, DryRun: c.dryRun}
 		for query := range strings.FieldsSeq(c.queries) {
 			in.View.Panels = append(in.View.Panels, Panel{Queries: []string{query}})
 		}
 		e := at("shop", 0)
 		before, _ := s.entry(e.Tenant, e.Name)
-		got, err := s.importView(t.Context(), e, in)
+		done, err := s.importView(t.Context(), e, in)
+		got := done.Action
 		if errors.Is(err, ErrTaken) {
 			got = err.Error()
 		}
@@ -43,10 +44,49 @@ func TestAnImportReplacesOnlyItsOwnDashboard(t *testing.T) {
 	}
 }
 
+func TestANewTitleRenamesOnlyAnUntouchedImport(t *testing.T) {
+	s, _ := newStore(t)
+	for i, c := range []struct {
+		edit, title  string
+		origin       Origin
+		dryRun       bool
+		renamed, all string
+	}{
+		{title: "a", origin: Origin{UID: "u"}, all: "a"},
+		{title: "b", origin: Origin{UID: "u"}, dryRun: true, renamed: "a", all: "a"},
+		{title: "b", origin: Origin{UID: "u"}, renamed: "a", all: "b"},
+		{title: "copy", origin: Origin{UID: "u", Named: true}, all: "b copy"},
+		{title: "c", origin: Origin{UID: "u"}, renamed: "b", all: "c copy"},
+		{edit: "c", title: "d", origin: Origin{UID: "u"}, all: "c copy d"},
+		{title: "e", origin: Origin{UID: "v"}, all: "c copy d e"},
+		{title: "f", all: "c copy d e f"},
+		{title: "g", all: "c copy d e f g"},
+	} {
+		if c.edit != "" {
+			e := at(c.edit, 0)
+			e.Expects = func(uint64) bool { return true }
+			put(t, s, e, simple, nil)
+		}
+		e := at(c.title, 0)
+		done, err := s.importView(t.Context(), e, Import{View: View{Name: c.title, Panels: simple.Panels}, Origin: c.origin, DryRun: c.dryRun})
+		list, listErr := s.List(e.Tenant)
+		if err != nil || listErr != nil {
+			t.Fatal(err, listErr)
+		}
+		var names []string
+		for _, entry := range list {
+			names = append(names, entry.Name)
+		}
+		if done.RenamedFrom != c.renamed || strings.Join(names, " ") != c.all {
+			t.Errorf("step %d: got %+v and the views %q, want a rename from %q and the views %s", i, done, names, c.renamed, c.all)
+		}
+	}
+}
+
 func TestTheUIDOutlivesAnEditAndARename(t *testing.T) {
 	s, _ := newStore(t)
 	e := at("shop", 0)
-	if _, err := s.importView(t.Context(), e, Import{View: View{Name: "shop", Panels: simple.Panels}, Origin: Origin{"u"}}); err != nil {
+	if _, err := s.importView(t.Context(), e, Import{View: View{Name: "shop", Panels: simple.Panels}, Origin: Origin{UID: "u"}}); err != nil {
 		t.Fatal(err)
 	}
 	e.Expects = func(uint64) bool { return true }

@@ -38,6 +38,8 @@ type Entry struct {
 	Author  string    `json:"author,omitempty"`
 	UID     string    `json:"uid,omitempty"`   // in Grafana, if the view was imported
 	Error   string    `json:"error,omitempty"` // why it cannot be read
+
+	imported Origin // empty after an edit
 }
 
 // List returns a tenant's views in the order of their names.

@@ -249,6 +249,7 @@ func summarize(key, value []byte) Entry {
 	e := Entry{Name: v.Name, Panels: len(v.Panels), Version: v.Version, Changed: v.Changed, Author: v.Author, UID: v.UID}
 	if v.Imported != nil {
 		e.UID = v.Imported.UID
+		e.imported = *v.Imported
 	}
 	if err != nil {
 		e.Version = damagedVersion

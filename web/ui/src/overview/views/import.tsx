@@ -8,7 +8,10 @@ import { manualLink } from '../../shared/manuallinks'
 import { Card, Problem } from '../../shared/parts'
 
 interface Note { kind: 'left_out' | 'changed' | 'redrawn'; subject: string; title?: string; section?: string; reason: string }
-interface Report { name: string; action: keyof typeof outcomes; panels: number; kept: number; changed: number; left_out: number; notes: Note[] }
+interface Report {
+  name: string; action: keyof typeof outcomes; renamed_from?: string
+  panels: number; kept: number; changed: number; left_out: number; notes: Note[]
+}
 
 const outcomes = { created: 'is imported', updated: 'is updated', unchanged: 'is up to date', replaced: 'is replaced' }
 const mebibytesMax = 8
@@ -87,6 +90,7 @@ function Outcome({ report, onAnother }: { report: Report; onAnother(): void }) {
   return (
     <Card title={`“${report.name}” ${outcomes[report.action]}`} class={report.kept < report.panels ? 'imported verdict warn' : 'imported verdict'}>
       <p role="status">{counted(report.panels, 'panel')}: <b>{report.kept} kept</b>, {report.changed} changed, {report.left_out} left out.</p>
+      {report.renamed_from && <p>Its name was “{visible(report.renamed_from)}”.</p>}
       <div class="toolbar">
         <a class="button primary" ref={opener} href={viewLink(report.name)}>Open the dashboard</a>
         <button type="button" onClick={onAnother}>Import another</button>
