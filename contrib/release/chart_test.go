@@ -64,14 +64,30 @@ func (o objects) template(t *testing.T, text string) (map[string]string, error) 
 	must(t, err)
 	values, err := chartutil.ReadValues([]byte(text))
 	must(t, err)
-	if values, err = chartutil.ToRenderValues(chart, values, chartutil.ReleaseOptions{Name: "varve", Namespace: "metrics", IsInstall: true}, nil); err != nil {
+	cluster := chartutil.DefaultCapabilities.Copy()
+	cluster.APIVersions = slices.Clone(cluster.APIVersions)
+	for key := range o {
+		if api, found := strings.CutPrefix(key, "API/"); found {
+			cluster.APIVersions = append(cluster.APIVersions, api)
+		}
+	}
+	release := chartutil.ReleaseOptions{Name: "varve", Namespace: "metrics", IsInstall: true}
+	if values, err = chartutil.ToRenderValues(chart, values, release, cluster); err != nil {
 		return nil, err
 	}
 	return engine.RenderWithClientProvider(chart, values, o)
 }
 
-// objects holds what a chart installs, by kind/name.
+// objects holds what a chart installs, by kind/name. The key API/NAME stands for an API that the cluster serves.
 type objects map[string]any
+
+// withUsersSecrets adds the Secrets that the tests' values name.
+func (o objects) withUsersSecrets() objects {
+	for _, name := range []string{"mine", "users", "routes", "keys", "regions"} {
+		o["Secret/"+name] = &core.Secret{Data: map[string][]byte{"secret": {1}, "web.yml": {1}, "alertmanager.yml": {1}}}
+	}
+	return o
+}
 
 type serviceMonitor struct {
 	meta.PartialObjectMetadata
@@ -244,6 +260,7 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"region: {name: eu}":                                      "region.existingSecret",
 		"kubernetes: {nodeExporter: {enabled: true}}":             "needs kubernetes.enabled",
 		"kubernetes: {jobs: {kubelets: false}}":                   "kubelets",
+		"kubernetes: {monitors: {trustedNamespaces: ['a,b']}}":    "trustedNamespaces",
 		"web: {tls: true}":                                        "web.existingSecret",
 		"{rbac: {create: true}, serviceAccount: {create: false}}": "serviceAccount.name",
 	} {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"maps"
 	"os/exec"
 	"slices"
 	"strings"
@@ -17,7 +18,7 @@ const checkName = "/varve-check-config"
 
 // runCheck runs the hook of an upgrade with only the objects that the hook brings.
 func runCheck(t *testing.T, values string) (string, error) {
-	o := render(t, values).upgrade(t, values)
+	o := render(t, values).withUsersSecrets().upgrade(t, values)
 	pod := o["Job"+checkName].(*batch.Job).Spec.Template.Spec
 	pod.Volumes = slices.DeleteFunc(pod.Volumes, func(v core.Volume) bool {
 		return v.Secret != nil && v.Secret.Optional != nil || v.ConfigMap != nil && v.ConfigMap.Optional != nil
@@ -77,5 +78,70 @@ func TestChartRenamesTheCheckForKubectlApply(t *testing.T) {
 		if render(t, "image: {tag: next}")[key] != nil {
 			t.Errorf("another image changes %s, which kubectl apply cannot do", key)
 		}
+	}
+}
+
+// onlyCheck returns the Job that checks the settings, whatever its name.
+func (o objects) onlyCheck(t *testing.T) *batch.Job {
+	t.Helper()
+	jobs := slices.Collect(maps.Values(ofType[batch.Job](o)))
+	if len(jobs) != 1 {
+		t.Fatalf("the jobs are %v", jobs)
+	}
+	return jobs[0]
+}
+
+func TestChartKeepsAFailedCheckWhereNobodySeesItsLog(t *testing.T) {
+	for tool, c := range map[string]struct {
+		cluster          objects
+		asksLog, expires bool
+	}{
+		"Helm":    {objects{"Service/other": &core.Service{}}, true, true},
+		"Flux":    {objects{"API/helm.toolkit.fluxcd.io/v2": nil}, false, false},
+		"Argo CD": {objects{}, true, false},
+	} {
+		job := c.cluster.upgrade(t, "").onlyCheck(t)
+		_, asksLog := job.Annotations["helm.sh/hook-output-log-policy"]
+		if asksLog != c.asksLog || (job.Spec.TTLSecondsAfterFinished != nil) != c.expires || job.Annotations["helm.sh/hook-weight"] != "2" {
+			t.Errorf("%s: the annotations are %v, and the time to live is %v", tool, job.Annotations, job.Spec.TTLSecondsAfterFinished)
+		}
+	}
+}
+
+func TestChartChecksWithTheUsersAccountUnderArgoCD(t *testing.T) {
+	const own = "serviceAccount: {create: false, name: puller}"
+	for _, c := range []struct {
+		cluster      objects
+		values, want string
+	}{
+		{objects{}, own, "puller"},
+		{objects{}, "", ""},
+		{objects{"ServiceAccount/puller": &core.ServiceAccount{}}, own, "puller"},
+		{objects{"Service/other": &core.Service{}}, own, ""}, // A parent chart may create the account after the hook.
+	} {
+		if got := c.cluster.upgrade(t, c.values).onlyCheck(t).Spec.Template.Spec.ServiceAccountName; got != c.want {
+			t.Errorf("%q with %v: the account is %q, want %q", c.values, c.cluster, got, c.want)
+		}
+	}
+}
+
+func TestChartLetsNoRuleConfigMapBlockAnUpgradeOrAStart(t *testing.T) {
+	const values = "ruleConfigMaps: [team, absent]"
+	o := render(t, values)
+	if volumes := o.onlyCheck(t).Spec.Template.Spec.Volumes; len(volumes) != 1 {
+		t.Errorf("the check has the volumes %v", volumes)
+	}
+	var optional []string
+	for _, v := range o.statefulSet().Template.Spec.Volumes {
+		if v.ConfigMap != nil && v.ConfigMap.Optional != nil && *v.ConfigMap.Optional {
+			optional = append(optional, v.ConfigMap.Name)
+		}
+	}
+	if !slices.Equal(optional, []string{"team", "absent"}) {
+		t.Errorf("the pods start without %q", optional)
+	}
+	o["ConfigMap/team"] = &core.ConfigMap{}
+	if notes := o.notes(t, values); !strings.Contains(notes, "no ConfigMap absent") || strings.Contains(notes, "ConfigMap team") {
+		t.Error(notes)
 	}
 }

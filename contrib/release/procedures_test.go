@@ -88,7 +88,7 @@ func TestChartHasTheTestsThatItsCredentialsAllow(t *testing.T) {
 		"{replicas: 3, web: {existingSecret: users}}":                          "ready",
 		"{web: {existingSecret: users}, cluster: {hookArgs: [--auth.user=a]}}": "query ready",
 	} {
-		o := render(t, values).upgrade(t, values)
+		o := render(t, values).withUsersSecrets().upgrade(t, values)
 		pods := ofType[core.Pod](o)
 		if got := strings.ReplaceAll(strings.Join(slices.Sorted(maps.Keys(pods)), " "), "Pod/varve-test-", ""); got != want {
 			t.Errorf("%q has the tests %s, want %s", values, got, want)

@@ -51,12 +51,22 @@ func (f finder) Get(_ context.Context, name string, _ meta.GetOptions, _ ...stri
 	return &unstructured.Unstructured{Object: fields}, err
 }
 
-// List tells the chart whether it has a cluster. Without objects it has none, as under helm template.
-func (f finder) List(context.Context, meta.ListOptions) (*unstructured.UnstructuredList, error) {
+// List also tells the chart whether it has a cluster. Without objects it has none, as under helm template.
+func (f finder) List(ctx context.Context, _ meta.ListOptions) (*unstructured.UnstructuredList, error) {
 	if len(f.objects) == 0 {
 		return nil, errors.NewNotFound(schema.GroupResource{Resource: f.kind}, "")
 	}
-	return &unstructured.UnstructuredList{}, nil
+	list := &unstructured.UnstructuredList{}
+	for key := range f.objects {
+		if name, found := strings.CutPrefix(key, f.kind+"/"); found {
+			item, err := f.Get(ctx, name, meta.GetOptions{})
+			if err != nil {
+				return nil, err
+			}
+			list.Items = append(list.Items, *item)
+		}
+	}
+	return list, nil
 }
 
 // ofType returns the objects of one type by their keys, without the copy that Helm deletes before an upgrade.
@@ -160,7 +170,7 @@ func TestChartHasAHookOnlyWhenItRemovesAShard(t *testing.T) {
 		}
 	}
 	values := "{replicas: 3, shards: 2, web: {existingSecret: users, tls: true}, cluster: {hookArgs: [--auth.user=a]}}"
-	job := o.upgrade(t, values)["Job/varve-check"].(*batch.Job)
+	job := o.withUsersSecrets().upgrade(t, values)["Job/varve-check"].(*batch.Job)
 	pod := job.Spec.Template
 	wantAll(t, strings.Join(pod.Spec.Containers[0].Args, " "), "cluster check --shards=2 --url=https://varve.metrics.svc:7480 --auth.user=a")
 	if job.Annotations["helm.sh/hook"] != "pre-upgrade" || pod.Spec.Volumes[0].Secret.SecretName != "users" {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
 )
 
@@ -47,6 +48,36 @@ func TestChartEnlargesVolumesOnceItsStatefulSetsAreGone(t *testing.T) {
 	if !reflect.DeepEqual(set.Template, pod) {
 		t.Error("the pods would restart")
 	}
+}
+
+func TestChartRefusesAnUpgradeWithAMissingSecret(t *testing.T) {
+	installed := render(t, "").withUsersSecrets()
+	installed["Secret/empty"] = &core.Secret{}
+	for values, want := range map[string]string{
+		"web: {existingSecret: absent}":                                          "metrics has no Secret absent",
+		"web: {existingSecret: empty}":                                           "empty has no key web.yml",
+		"alertmanager: {existingSecret: absent}":                                 "no Secret absent",
+		"{replicas: 3, cluster: {existingSecret: absent}}":                       "no Secret absent",
+		"region: {name: eu, existingSecret: absent}":                             "no Secret absent",
+		"backup: {to: 's3://b', existingSecret: absent}":                         "no Secret absent",
+		"extraVolumes: [{name: a, secret: {secretName: absent}}]":                "no Secret absent",
+		"extraEnv: [{name: A, valueFrom: {secretKeyRef: {name: keys, key: a}}}]": "keys has no key a",
+
+		"{web: {existingSecret: users}, backup: {to: 's3://b', existingSecret: keys}}":             "",
+		"{replicas: 3, alertmanager: {config: {route: {receiver: a}}}}":                            "", // The chart creates these two.
+		"{web: {existingSecret: absent}, checkSettings: false}":                                    "",
+		"extraVolumes: [{name: a, secret: {secretName: absent, optional: true}}]":                  "",
+		"extraVolumes: [{name: web, secret: {secretName: empty}}]":                                 "",
+		"extraEnv: [{name: A, valueFrom: {secretKeyRef: {name: absent, key: a, optional: true}}}]": "",
+	} {
+		_, err := installed.template(t, values)
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", values, err, want)
+		}
+	}
+	// No pod runs yet, and the Secret may be on its way.
+	_, err := objects{"Service/other": &core.Service{}}.template(t, "web: {existingSecret: absent}")
+	must(t, err)
 }
 
 func TestChartTriesAnUpgradeOnACopy(t *testing.T) {

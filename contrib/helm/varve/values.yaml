@@ -20,7 +20,8 @@ fullnameOverride: ""
 # value applies nothing. Turn it off if a policy or a quota refuses the copy.
 upgradeTrial: true
 # Before an install or upgrade, a Job runs varve check-config on the new values, so that a wrong
-# one applies nothing. Turn it off if a policy or a quota refuses the Job.
+# one applies nothing. An upgrade also checks that its Secrets exist. Turn it off if a policy or
+# a quota refuses the Job, or if the same upgrade creates a Secret.
 checkSettings: true
 
 kubernetes:
@@ -32,9 +33,18 @@ kubernetes:
   jobs: {}
   #  pods: {scrape_interval: 15s}
   #  apiserver: false
+  monitors:
+    # Read the Prometheus Operator's ServiceMonitors, PodMonitors and PrometheusRules in all
+    # namespaces (docs/metrics/KUBERNETES-MONITORS.md). The chart brings the rights, and no CRDs.
+    enabled: false
+    # A monitor can reach only its own namespace, unless that is one of these or the release's.
+    trustedNamespaces: [kube-system]
+    # A label selector, such as app.kubernetes.io/instance!=kube-prometheus-stack. Empty reads all.
+    selector: ""
   kubeStateMetrics:
     # HOST:PORT of one that runs already, such as kube-state-metrics.kube-system.svc:8080.
-    # The chart then starts none.
+    # The chart then starts none. It must be 2.12 or later, and 2.20 for native sidecars and
+    # scheduling gates. It must not be sharded: each scrape would see only one shard.
     address: ""
     image: registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0
     extraArgs: []
@@ -46,7 +56,7 @@ kubernetes:
     enabled: false
     image: quay.io/prometheus/node-exporter:v1.9.1
     port: 9100 # on the node's address, without credentials; each release needs its own
-    extraArgs: []
+    extraArgs: [] # a flag here replaces the chart's flag of that name
     resources:
       requests: {cpu: 50m, memory: 32Mi}
       limits: {memory: 128Mi}
@@ -63,7 +73,8 @@ config: {}
 rules: {}
 #  node.yml:
 #    groups: []
-# Existing ConfigMaps whose keys are rule files. A change of their content is reloaded.
+# ConfigMaps in the release's namespace whose keys are rule files. A change of their content is
+# reloaded. If one is missing, Varve runs without its rules, and varve status warns.
 ruleConfigMaps: []
 
 alerts:
@@ -158,7 +169,7 @@ archive:
 
 rbac:
   # Let kubernetes_sd_configs list targets in all namespaces, and scrape the kubelets.
-  # kubernetes.enabled gives these rights too.
+  # kubernetes.enabled and kubernetes.monitors.enabled give these rights too.
   create: false
 serviceAccount:
   create: true

@@ -11,8 +11,13 @@ because an upgrade with --reuse-values does not read that file. A test keeps the
 {{- $given := .Values.kubernetes | default dict }}
 {{- $state := $given.kubeStateMetrics | default dict }}
 {{- $exporter := $given.nodeExporter | default dict }}
+{{- $monitors := $given.monitors | default dict }}
 enabled: {{ $given.enabled | default false }}
 jobs: {{ $given.jobs | default dict | toJson }}
+monitors:
+  enabled: {{ $monitors.enabled | default false }}
+  trustedNamespaces: {{ hasKey $monitors "trustedNamespaces" | ternary $monitors.trustedNamespaces (list "kube-system") | toJson }}
+  selector: {{ $monitors.selector | default "" | quote }}
 kubeStateMetrics:
   address: {{ $state.address | default "" | quote }}
   image: {{ $state.image | default "registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0" | quote }}
@@ -28,7 +33,33 @@ nodeExporter:
 
 {{/* Returns "true" if the ServiceAccount of Varve's pods gets the chart's ClusterRole, and otherwise nothing. */}}
 {{- define "varve.hasRole" -}}
-{{- if or .Values.rbac.create (.Values.kubernetes | default dict).enabled }}true{{ end -}}
+{{- $values := include "varve.kubernetes" . | fromYaml }}
+{{- if or .Values.rbac.create $values.enabled $values.monitors.enabled }}true{{ end -}}
+{{- end -}}
+
+{{/* The value of the label varve-release, which the release's own ServiceMonitor and PrometheusRule have.
+It is a hash, because the namespace and the name together can be too long for a label. */}}
+{{- define "varve.releaseHash" -}}
+{{- printf "%s/%s" .Release.Namespace .Release.Name | sha256sum | trunc 12 -}}
+{{- end -}}
+
+{{/* The server's flags for kubernetes.monitors, as a YAML list. They are flags so that a change restarts the pods. */}}
+{{- define "varve.monitorFlags" -}}
+{{- $monitors := (include "varve.kubernetes" . | fromYaml).monitors }}
+{{- if $monitors.enabled }}
+{{- $selectors := list $monitors.selector }}
+{{- if or .Values.serviceMonitor.enabled (.Values.prometheusRule | default dict).enabled }}
+{{- /* These two objects are for another Prometheus. Varve has its own metrics and alerts, and would get them twice. */}}
+{{- $selectors = append $selectors (print "varve-release!=" (include "varve.releaseHash" .)) }}
+{{- end }}
+{{- $trusted := prepend ($monitors.trustedNamespaces | default list) .Release.Namespace | uniq }}
+- --kubernetes.monitors.enabled
+- --kubernetes.monitors.trusted-namespaces={{ join "," $trusted }}
+- --kubernetes.monitors.yielding-jobs=kubernetes/pods
+{{- with compact $selectors }}
+- {{ print "--kubernetes.monitors.selector=" (join "," .) | quote }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{/* The name of an exporter's objects. It takes the root and the exporter's name.
@@ -59,7 +90,8 @@ a job that the user has written in the value config.
   authorization: {credentials_file: {{ $account }}/token}
   tls_config: {insecure_skip_verify: true} # Most kubelets sign their own certificates.
   honor_labels: true
-  honor_timestamps: false # With cAdvisor's timestamps, the series of a deleted pod would stay for five minutes.
+  # cAdvisor measures up to 20 s before a scrape, so rates need its timestamps. This ends a deleted pod's series anyway.
+  track_timestamps_staleness: true
   relabel_configs:
     - {target_label: job, replacement: kubelet}
     - {target_label: instance, source_labels: [__address__]}
@@ -81,6 +113,11 @@ apiserver:
   relabel_configs:
     - {action: keep, source_labels: [__meta_kubernetes_service_name, __meta_kubernetes_endpointslice_port_name], regex: kubernetes;https}
     - {target_label: job, replacement: apiserver}
+  metric_relabel_configs:
+    # These buckets are a third of the API server's series. kube-prometheus-stack drops them too, so its rules need none.
+    - action: drop
+      source_labels: [__name__, le]
+      regex: '(apiserver_request(_sli|_slo)?|etcd_request)_duration_seconds_bucket;(0\.[2468]|1\.2?5|([23468]|15|20|45)(\.0)?)'
 kube-state-metrics:
   # The address of a Service keeps the series the same when the pod changes, and gives up == 0 while there is no pod.
   {{- $own := printf "%s.%s.svc:8080" (include "varve.exporterName" (list . "kube-state-metrics")) .Release.Namespace }}

@@ -49,6 +49,10 @@ No other kind of volume is mounted, because a running server may be using a volu
 {{- $_ = set $volumes .name . }}
 {{- end }}
 {{- end }}
+{{- /* The Job would see only the old content of ruleConfigMaps. A broken rule there would block its own correction. */}}
+{{- range $i, $_ := .Values.ruleConfigMaps }}
+{{- $_ := unset $volumes (printf "rules-%d" $i) }}
+{{- end }}
 {{- $mounts := list }}
 {{- range $server.volumeMounts }}
 {{- /* The kubelet would mount a missing subPath as a folder. */}}
@@ -85,16 +89,25 @@ CHECK_CONFIG_MISSING_FILES makes a file that is not mounted here a warning inste
 {{- with $pod.affinity.nodeAffinity }}
 {{- $_ := set $spec "affinity" (dict "nodeAffinity" .) }}
 {{- end }}
-{{- /* The ServiceAccount may hold the secrets for pulling the image. At the first install it does not exist yet. */}}
-{{- if lookup "v1" "ServiceAccount" .Release.Namespace $pod.serviceAccountName }}
+{{- /* This lookup returns nothing only under helm template, whose output goes to Argo CD or to kubectl apply. */}}
+{{- $isTemplate := not (lookup "v1" "Service" .Release.Namespace "") }}
+{{- /* The ServiceAccount may hold the secrets for pulling the image. At the first install the chart's own does not exist yet.
+helm template cannot look, and relies on one that the user has made. */}}
+{{- $isUsersAccount := and $isTemplate (not .Values.serviceAccount.create) }}
+{{- if or $isUsersAccount (lookup "v1" "ServiceAccount" .Release.Namespace $pod.serviceAccountName) }}
 {{- $_ := set $spec "serviceAccountName" $pod.serviceAccountName }}
 {{- end }}
 
-{{- /* This lookup returns nothing only under helm template, whose output people pass to kubectl apply.
-kubectl apply cannot change an existing Job. So in that case the Job's name includes a hash of its pod. */}}
+{{- /* 4. The Job. kubectl apply cannot change an existing one, so under helm template its name includes a hash of its pod. */}}
 {{- $job := $check }}
-{{- if not (lookup "v1" "Service" .Release.Namespace "") }}
+{{- if $isTemplate }}
 {{- $job = printf "%s-check-config-%s" (trunc 41 $name) (toJson $spec | sha256sum | trunc 8) }}
+{{- end }}
+{{- /* Helm prints the log of a Job that fails. Flux's Helm controller crashes if it is asked to. */}}
+{{- $hasFlux := .Capabilities.APIVersions.Has "helm.toolkit.fluxcd.io/v2" }}
+{{- $annotations := merge (dict "helm.sh/hook-weight" "2") $hook }}
+{{- if not $hasFlux }}
+{{- $_ := set $annotations "helm.sh/hook-output-log-policy" "hook-failed" }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -102,12 +115,15 @@ kind: Job
 metadata:
   name: {{ $job }}
   {{- include "varve.metadata" . | nindent 2 }}
-  annotations: {{ merge (dict "helm.sh/hook-weight" "2" "helm.sh/hook-output-log-policy" "hook-failed") $hook | toJson }}
+  annotations: {{ toJson $annotations }}
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: 240
-  # A Job that has failed stays for its log. JobFailed would page for one that stays for two minutes.
+  {{- /* Under Flux and Argo CD nobody has seen the log. So the Job stays, and the warning JobFailed is right. */}}
+  {{- if not (or $hasFlux $isTemplate) }}
+  # Helm has printed the log. JobFailed would page for a Job that stays for two minutes.
   ttlSecondsAfterFinished: 60
+  {{- end }}
   template:
     metadata:
       # No Service and no budget may select this pod. The proxy of a service mesh would keep it from ending.

@@ -16,6 +16,8 @@ in $all, its flag --resources. Secrets and ConfigMaps are left out, so that it c
   "apps" (list "daemonsets" "deployments" "replicasets" "statefulsets")
   "autoscaling" (list "horizontalpodautoscalers")
   "batch" (list "cronjobs" "jobs")
+  "discovery.k8s.io" (list "endpointslices")
+  "networking.k8s.io" (list "ingresses")
   "policy" (list "poddisruptionbudgets") }}
 {{- $all := list }}
 ---
@@ -93,8 +95,9 @@ spec:
             {{- end }}
           ports:
             - {name: http, containerPort: 8080}
+          # Without the API server it would serve its last state for ever. /livez fails then, and the restarts page.
           livenessProbe:
-            httpGet: {path: /healthz, port: http}
+            httpGet: {path: /livez, port: http}
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:

@@ -9,6 +9,22 @@ _kubernetes.tpl has the scrape job, and the helpers: varve.kubernetes returns .V
 {{- fail "kubernetes.nodeExporter.enabled needs kubernetes.enabled, whose jobs scrape the exporters" }}
 {{- end }}
 {{- $selector := include "varve.exporterSelector" (list . "node-exporter") }}
+{{- /* The mounts and the network devices of pods come and go with the pods, so the filters leave them out. */}}
+{{- $podDevices := "^(veth|cali|lxc|eni|azv|gke).+" }}
+{{- $flags := dict
+  "--web.listen-address" (printf "[$(NODE_IP)]:%v" $values.nodeExporter.port)
+  "--path.rootfs" "/host"
+  "--path.sysfs" "/host/sys"
+  "--collector.filesystem.mount-points-exclude" "^/(dev|proc|sys|run/.+|var/lib/(docker|containerd|containers|kubelet|rancher)/.+)($|/)"
+  "--collector.netdev.device-exclude" $podDevices
+  "--collector.netclass.ignored-devices" $podDevices }}
+{{- /* The exporter exits if a flag is repeated, or if a filter has both -include and -exclude. It can listen twice. */}}
+{{- range $values.nodeExporter.extraArgs }}
+{{- $flag := toString . | splitList "=" | first | replace "-include" "-exclude" }}
+{{- if ne $flag "--web.listen-address" }}
+{{- $_ := unset $flags $flag }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -43,13 +59,9 @@ spec:
         - name: node-exporter
           image: {{ quote $values.nodeExporter.image }}
           args:
-            - --web.listen-address=[$(NODE_IP)]:{{ $values.nodeExporter.port }}
-            - --path.rootfs=/host
-            - --path.sysfs=/host/sys
-            # The mounts and the network devices of pods come and go with the pods.
-            - --collector.filesystem.mount-points-exclude=^/(dev|proc|sys|run/.+|var/lib/(docker|containerd|containers|kubelet|rancher)/.+)($|/)
-            - --collector.netdev.device-exclude=^(veth|cali|lxc|eni|azv|gke).+
-            - --collector.netclass.ignored-devices=^(veth|cali|lxc|eni|azv|gke).+
+            {{- range $flag, $value := $flags }}
+            - {{ printf "%s=%s" $flag $value | quote }}
+            {{- end }}
             {{- range $values.nodeExporter.extraArgs }}
             - {{ quote . }}
             {{- end }}

@@ -4,6 +4,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "varve.name" . }}
   {{- include "varve.metadata" . | nindent 2 }}
+    varve-release: {{ include "varve.releaseHash" . | quote }}
     {{- with .Values.prometheusRule.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

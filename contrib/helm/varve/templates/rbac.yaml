@@ -12,7 +12,7 @@ metadata:
 {{- end }}
 {{- if include "varve.hasRole" . }}
 {{- if eq (include "varve.serviceAccount" .) "default" }}
-{{- fail "rbac.create or kubernetes.enabled would give rights to all pods of the namespace: set serviceAccount.create or serviceAccount.name" }}
+{{- fail "rbac.create, kubernetes.enabled or kubernetes.monitors.enabled would give rights to all pods of the namespace: set serviceAccount.create or serviceAccount.name" }}
 {{- end }}
 {{- $role := printf "%s-%s" (include "varve.name" .) .Release.Namespace }}
 ---
@@ -44,6 +44,11 @@ rules:
     verbs: [get]
   - nonResourceURLs: [/metrics, /metrics/slis]
     verbs: [get]
+  {{- if (include "varve.kubernetes" . | fromYaml).monitors.enabled }}
+  - apiGroups: [monitoring.coreos.com]
+    resources: [podmonitors, prometheusrules, servicemonitors]
+    verbs: [list, watch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

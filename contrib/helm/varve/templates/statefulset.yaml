@@ -185,6 +185,9 @@ spec:
             {{- with $archive.after }}
             - {{ printf "--archive.after=%s" . | quote }}
             {{- end }}
+            {{- with include "varve.monitorFlags" . | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -255,6 +258,7 @@ spec:
         - name: rules-{{ $i }}
           configMap:
             name: {{ quote $map }}
+            optional: true # Varve runs without these rules, and its status says so.
         {{- end }}
         {{- range $folder, $secret := $secrets }}
         - name: {{ $folder }}

@@ -50,8 +50,45 @@ The pods would then reload the ConfigMap of a failed upgrade. So this file finds
 {{- fail (printf "replicas cannot fall from %d to %d before the nodes are removed, so nothing was applied. Set it back, or follow docs/operating/KUBERNETES.md#scale-down" $pods (int .Values.replicas)) }}
 {{- end }}
 
-{{- /* 5. Kubernetes judges a copy of a StatefulSet, without pods and with the other objects' annotations. helm template renders no copy. */}}
-{{- if and (ne (toString .Values.upgradeTrial) "false") (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+{{- /* The last two steps need a release that runs. An install has none, and helm template cannot see it. */}}
+{{- $isInstalled := lookup "v1" "ConfigMap" .Release.Namespace $name }}
+
+{{- /* 5. A new pod would wait for a missing Secret, after the old pod has stopped. $needs has each Secret's name and key. */}}
+{{- if and $isInstalled (ne (toString .Values.checkSettings) "false") }}
+{{- $pod := (include "varve.firstStatefulSet" . | fromYaml).spec.template.spec }}
+{{- $server := first $pod.containers }}
+{{- $needs := list }}
+{{- $keys := dict "web" "web.yml" "alertmanager" "alertmanager.yml" "cluster" "secret" "region" "secret" }}
+{{- $mounted := include "varve.secrets" . | fromYaml }}
+{{- range $pod.volumes }}
+{{- /* The upgrade itself creates a Secret of the chart that no existingSecret replaces. */}}
+{{- $isOfChart := hasKey $mounted .name }}
+{{- $isCreated := and $isOfChart (not (get $.Values .name).existingSecret) }}
+{{- if and .secret (not .secret.optional) (not $isCreated) }}
+{{- $needs = append $needs (dict "name" .secret.secretName "key" ($isOfChart | ternary (get $keys .name) "")) }}
+{{- end }}
+{{- end }}
+{{- range $server.envFrom }}
+{{- $needs = append $needs .secretRef }}
+{{- end }}
+{{- range $server.env }}
+{{- $needs = append $needs (.valueFrom | default dict).secretKeyRef }}
+{{- end }}
+{{- $advice := "so nothing was applied. Correct the name, or create it first. If this upgrade creates it, set checkSettings: false" }}
+{{- range compact $needs }}
+{{- if not .optional }}
+{{- $secret := lookup "v1" "Secret" $.Release.Namespace (toString .name) }}
+{{- if not $secret }}
+{{- fail (printf "the namespace %s has no Secret %s, %s" $.Release.Namespace .name $advice) }}
+{{- else if and .key (not (hasKey ($secret.data | default dict) (toString .key))) }}
+{{- fail (printf "the Secret %s has no key %s, %s" .name .key $advice) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* 6. Kubernetes judges a copy of a StatefulSet, without pods and with the other objects' annotations. */}}
+{{- if and $isInstalled (ne (toString .Values.upgradeTrial) "false") }}
 {{- $set := include "varve.firstStatefulSet" . | fromYaml }}
 {{- $annotations := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- range list .Values.service .Values.serviceAccount (.Values.region | default dict).service }}
