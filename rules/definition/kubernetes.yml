@@ -10,8 +10,8 @@
 # A scrape without honor_labels gives each series the namespace and pod of kube-state-metrics itself, and moves the real ones to
 # exported_namespace and exported_pod. The matcher exported_namespace="" leaves such series out.
 #
-# rules/builtin_kubernetes_test.go tests these rules with samples of a real node. rules/kubernetes.go keeps the built-in host and
-# service alerts from paging for the same failure.
+# rules/builtin_kubernetes*_test.go test these rules, also with samples of a real node. rules/kubernetes.go keeps the built-in host
+# and service alerts from paging for the same failure.
 groups:
   - name: kubernetes
     interval: 30s
@@ -44,15 +44,20 @@ groups:
       # The nodes whose condition Ready is false or unknown.
       - record: builtin:kubernetes_node_not_ready
         expr: max by (cluster, node) (kube_node_status_condition{condition="Ready", status="true", node!="", exported_node=""}) == 0
-      # A node is not ready. A drained node, which is cordoned and runs no pod of a Deployment or StatefulSet, gets half an hour for
-      # its maintenance: the offset of 25m, and the 5m of "for".
+      # A node is not ready. A drained node gets half an hour for its maintenance or removal: the offset of 25m, and the 5m of "for".
+      # Such a node is cordoned, or has the taint with which Karpenter or the Cluster Autoscaler removes it. And it has only the pods
+      # that a drain leaves behind: those of DaemonSets, static pods, and finished pods.
       # The two parts with ALERTS keep a firing alert going when someone drains the node, and while kube-state-metrics is absent.
       - alert: NodeNotReady
         expr: |-
           group by (cluster, node) (
             builtin:kubernetes_node_not_ready unless on (cluster, node) (
-              kube_node_spec_unschedulable == 1
-              unless on (cluster, node) (kube_pod_info{created_by_kind=~"ReplicaSet|StatefulSet"} or builtin:kubernetes_node_not_ready offset 25m)
+              (kube_node_spec_unschedulable == 1 or kube_node_spec_taint{key=~"karpenter.sh/disrupted|ToBeDeletedByClusterAutoscaler"})
+              unless on (cluster, node) (
+                kube_pod_info{created_by_kind!~"DaemonSet|Node"}
+                unless on (cluster, namespace, pod, uid) kube_pod_status_phase{phase=~"Succeeded|Failed"} == 1
+                or builtin:kubernetes_node_not_ready offset 25m
+              )
             )
             or ALERTS{alertname="NodeNotReady", alertstate="firing", builtin="kubernetes"} and on (cluster, node) builtin:kubernetes_node_not_ready
             or ALERTS{alertname="NodeNotReady", alertstate="firing", builtin="kubernetes"}
@@ -83,34 +88,79 @@ groups:
             label_join(group by (cluster, namespace, pod) (kube_pod_owner{pod!="", exported_namespace=""}), "workload", "", "pod")
           ) and on (cluster) kube_pod_status_ready{condition="true"}
       # The pods that need no attention. A pod counts if one of these parts holds, in the order of the expression:
-      #  1. It is ready, and has not just restarted. A crashing pod is ready at times.
+      #  1. It is ready, and has not just restarted. A crashing pod is ready at times. An init container that still runs is a sidecar.
       #  2. It has finished, or is being deleted.
       #  3. Its node is not ready, which has its own alert.
       #  4. It runs to completion, and a first container has finished. Pipelines have such pods, which are never ready again.
       #  5. It waits for its turn in a parallel Job, while other pods of that Job run.
+      #  6. A scheduling gate holds it back, as in a queue of Jobs.
+      #  7. It belongs to a Job, and an init container is at its first try. A sidecar does not count, because it runs beside any fault.
       - record: builtin:kubernetes_pod_healthy
         expr: |-
           builtin:kubernetes_pod and on (cluster, namespace, pod) (
             kube_pod_status_ready{condition="true"} == 1
             unless on (cluster, namespace, pod) (
               kube_pod_container_state_started{exported_namespace=""} > time() - 180 and kube_pod_container_status_restarts_total > 0
+              or kube_pod_init_container_state_started{exported_namespace=""} > time() - 180 and kube_pod_init_container_status_restarts_total > 0
+              unless kube_pod_init_container_status_terminated == 1
             )
             or kube_pod_status_phase{phase=~"Succeeded|Failed"} == 1 or kube_pod_deletion_timestamp
             or kube_pod_info and on (cluster, node) builtin:kubernetes_node_not_ready
             or kube_pod_restart_policy{type="Never"} and on (cluster, namespace, pod) kube_pod_container_status_terminated_reason{reason="Completed"} == 1
             or kube_pod_owner{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_status_unschedulable == 1
             and on (cluster, namespace, owner_name) (kube_pod_owner{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_status_phase{phase="Running"} == 1)
+            or kube_pod_status_reason{reason="SchedulingGated"} == 1
+            or kube_pod_owner{owner_kind="Job"} and on (cluster, namespace, pod) (
+              kube_pod_init_container_status_running == 1 and kube_pod_init_container_status_restarts_total == 0
+              unless on (cluster, namespace, pod, container) kube_pod_init_container_info{restart_policy="Always"}
+            )
           )
       # All other pods.
       - record: builtin:kubernetes_pod_unhealthy
         expr: builtin:kubernetes_pod unless builtin:kubernetes_pod_healthy
-      # The time of a pod's last OOM kill, for ten minutes.
+      # The pods that fail again, and were unhealthy for half of the last 15 minutes. That is 14 evaluations, with one to spare.
+      # A pod that has not been healthy for seven minutes has one long outage. It is left out, so that its alert ends soon after a repair.
+      # A younger pod is left out too: the outages were those of an earlier pod of its name.
+      - record: builtin:kubernetes_pod_relapsed
+        expr: |-
+          builtin:kubernetes_pod_unhealthy and count_over_time(builtin:kubernetes_pod_unhealthy[15m]) >= 14
+          and last_over_time(builtin:kubernetes_pod_healthy[7m])
+          and on (cluster, namespace, pod) kube_pod_created < time() - 420
+      # Those pods for five more minutes, so that their alert outlasts the times in which they work.
+      - record: builtin:kubernetes_pod_mostly_down
+        expr: last_over_time(builtin:kubernetes_pod_relapsed[5m]) and builtin:kubernetes_pod
+      # The workloads that have an unhealthy pod, and none that works. Other owners are left out: a pipeline may start one short pod
+      # after the other, and delete each when it has succeeded.
+      - record: builtin:kubernetes_workload_down
+        expr: |-
+          group by (cluster, namespace, workload, owner_kind) (
+            builtin:kubernetes_pod_unhealthy{owner_kind=~"ReplicaSet|StatefulSet|DaemonSet|Job"}
+          ) unless on (cluster, namespace, workload, owner_kind) (
+            builtin:kubernetes_pod_healthy and on (cluster, namespace, pod) kube_pod_status_ready{condition="true"} == 1
+          )
+      # The workloads that were down for half of the last 15 minutes, and of the last three. This finds pods that are replaced before
+      # their own time is up, as by a CronJob. A Job that has succeeded meanwhile only has pods that start slowly and finish fast.
+      - record: builtin:kubernetes_workload_mostly_down
+        expr: |-
+          count_over_time(builtin:kubernetes_workload_down[15m]) >= 14 and count_over_time(builtin:kubernetes_workload_down[3m]) >= 3
+          unless on (cluster, namespace, workload, owner_kind) (
+            builtin:kubernetes_pod{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_completion_time > time() - 900
+            and on (cluster, namespace, pod) kube_pod_status_phase{phase="Succeeded"} == 1
+            or label_replace(label_join(
+              last_over_time(kube_cronjob_status_last_successful_time[3m]) > time() - 900,
+              "workload", "", "cronjob"), "owner_kind", "Job", "", "")
+          )
+      # The time of a pod's last OOM kill, for ten minutes. An init container that has completed since then has done its work.
       - record: builtin:kubernetes_pod_oom_killed
         expr: |-
           builtin:kubernetes_pod * on (cluster, namespace, pod) group_left () max by (cluster, namespace, pod) (
-            kube_pod_container_status_last_terminated_timestamp{exported_namespace=""} > time() - 600
-            and ignoring (reason) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
-            unless on (cluster, namespace, pod) kube_pod_deletion_timestamp
+            (
+              kube_pod_container_status_last_terminated_timestamp{exported_namespace=""} > time() - 600
+              and ignoring (reason) kube_pod_container_status_last_terminated_reason{reason="OOMKilled"} == 1
+              or kube_pod_init_container_status_last_terminated_timestamp{exported_namespace=""} > time() - 600
+              and ignoring (reason) kube_pod_init_container_status_last_terminated_reason{reason="OOMKilled"} == 1
+              unless (kube_pod_init_container_status_terminated == 1 and kube_pod_init_container_status_ready == 1)
+            ) unless on (cluster, namespace, pod) kube_pod_deletion_timestamp
           )
       # The workloads that have fewer pods than they ask for, and have gained none in 90 seconds, as under a quota. A StatefulSet with
       # an unhealthy pod is left out, because it waits for that pod before it creates the next.
@@ -149,6 +199,8 @@ groups:
           )
 
       # Why a container has ended lately. Kubernetes keeps the last reason for ever, so an old one is left out.
+      # An init container is ready if it has completed, or is a working sidecar. Only the sidecar's reason counts, and only with a
+      # time, which kube-state-metrics reports from 2.20 on.
       - record: builtin:kubernetes_container_ended
         expr: |-
           group by (cluster, namespace, pod, container, reason) (
@@ -156,17 +208,21 @@ groups:
             unless on (cluster, namespace, pod, container) (
               (kube_pod_container_status_last_terminated_timestamp or kube_pod_init_container_status_last_terminated_timestamp) < time() - 600
               or kube_pod_init_container_status_ready == 1
+              unless (kube_pod_init_container_status_last_terminated_timestamp unless kube_pod_init_container_status_terminated == 1)
             )
             or (kube_pod_container_status_terminated_reason{reason!="", reason!="Completed"} or kube_pod_init_container_status_terminated_reason{reason!="", reason!="Completed"}) == 1
           )
       # What is wrong with each workload, in the label reason. The factors 9 to 2 rank the reasons, and an alert's summary tells the
       # one with the highest value. The part before group_right selects the failing pods, and the part after it finds their reasons.
       # The last two parts, with 3 and 2, are for failures that no pod shows.
-      # An unhealthy pod counts from an age of 90 seconds, so that the starting pods of a rollout do not count.
+      # An unhealthy pod counts from an age of 90 seconds, so that the starting pods of a rollout do not count. In a workload that is
+      # mostly down it counts at once, because it may never get that old.
       - record: builtin:kubernetes_reason
         expr: |-
           topk by (cluster, namespace, pod) (1, group by (cluster, namespace, workload, owner_kind, pod) (
             builtin:kubernetes_pod_unhealthy and on (cluster, namespace, pod) kube_pod_created < time() - 90
+            or builtin:kubernetes_pod_unhealthy and on (cluster, namespace, workload, owner_kind) builtin:kubernetes_workload_mostly_down
+            or builtin:kubernetes_pod_mostly_down
             or builtin:kubernetes_pod_oom_killed > time() - 300
             or builtin:kubernetes_pod{owner_kind="Job"} and on (cluster, namespace, workload) builtin:kubernetes_jobs_failing
             and on (cluster, namespace, pod) kube_pod_status_phase{phase="Failed"} == 1
@@ -179,6 +235,7 @@ groups:
             or 5 * label_replace(kube_pod_spec_volumes_persistentvolumeclaims_info and on (cluster, namespace, persistentvolumeclaim)
               kube_persistentvolumeclaim_status_phase{phase="Pending"} == 1, "reason", "UnboundClaim", "", "")
             or 4 * label_replace(kube_pod_status_unschedulable == 1, "reason", "Unschedulable", "", "")
+            or on (cluster, namespace, pod) label_replace(builtin:kubernetes_pod_mostly_down, "reason", "OftenNotReady", "", "")
             or on (cluster, namespace, pod) label_replace(builtin:kubernetes_pod_unhealthy, "reason", "NotReady", "", "")
           )
           or 3 * group by (cluster, namespace, workload, owner_kind, reason) (
@@ -200,10 +257,11 @@ groups:
             and on (cluster) ALERTS{alertname="KubeStateMetricsAbsent", builtin="kubernetes"}
           )
 
-      # A pod has not been healthy for five minutes, or was killed for memory.
+      # A pod has not been healthy for five minutes, or was killed for memory. Or a pod or the whole workload is mostly down.
       # Each pod has its own five minutes, so a long rollout of healthy pods is quiet.
       # The part with "offset 4m" requires that the pod was already seen unhealthy. That protects a cluster that was switched off: all
       # its pods have just restarted, and none was seen healthy in the last five minutes.
+      # A workload that was mostly down only begins an alert. Its reason keeps the alert going, and ends with the repair.
       # The final "unless" keeps a workload from having two alerts. PodsRefused and JobFailed have the same guard.
       - alert: WorkloadFails
         expr: |-
@@ -212,6 +270,9 @@ groups:
             and last_over_time(builtin:kubernetes_pod_unhealthy[10m] offset 4m)
             and on (cluster, namespace, pod) kube_pod_created < time() - 300
             or builtin:kubernetes_pod_oom_killed > time() - 300
+            or builtin:kubernetes_pod_mostly_down
+            or builtin:kubernetes_workload_mostly_down
+            unless on (cluster, namespace, workload, owner_kind) ALERTS{alertname="WorkloadFails", alertstate="firing", builtin="kubernetes"}
             or builtin:kubernetes_still_firing{alertname="WorkloadFails"}
           ) unless on (cluster, namespace, workload, owner_kind) ALERTS{alertname=~"PodsRefused|JobFailed", alertstate="firing", builtin="kubernetes"}
         for: 2m
@@ -237,14 +298,15 @@ groups:
               {{- else if eq $reason "UnboundClaim" }}cannot be scheduled, and its volume claim is not bound
               {{- else if eq $reason "Unschedulable" }}cannot be scheduled: no node fits its pod
               {{- else if eq $reason "NotReady" }}has a pod that is not ready
-              {{- else if eq $reason "FailedCreate" }}cannot create its pods: a quota or a policy refuses them
+              {{- else if eq $reason "OftenNotReady" }}has a pod that is not ready for half of the time or more
+              {{- else if eq $reason "FailedCreate" }}cannot create its pods: see its event FailedCreate
               {{- else if eq $reason "BackoffLimitExceeded" }}has failed, and has no retry left
               {{- else if eq $reason "DeadlineExceeded" }}has failed: it ran longer than its deadline
               {{- else if eq $reason "Failed" "Evicted" }}has failed
               {{- else if eq $reason "Error" "Completed" "CrashLoopBackOff" }}
                 {{- if eq $labels.owner_kind "Job" }}fails{{ else }}keeps restarting{{ end }}: its container {{ $container }} exits
                 {{- with printf "last_over_time({__name__=~'kube_pod_(init_)?container_status_last_terminated_exitcode', %s, container=%q}[2m])" $pod $container | query }} with code {{ first . | value }}
-                  {{- if eq (first . | value) 137.0 143.0 }}, as after a failed liveness probe{{ end }}
+                  {{- if eq (first . | value) 137.0 143.0 }}, so something stops it, such as a failed probe or hook{{ end }}
                 {{- else }}{{ if ne $reason "Completed" }} with an error{{ end }}{{ end }}
               {{- else }}cannot run its container {{ $container }}: {{ $reason }}{{ end }}
             {{- else }}was failing when kube-state-metrics last reported{{ end }}
@@ -258,7 +320,7 @@ groups:
             {{ $externalURL }}/#/views?builtin=kubernetes-workload&var-cluster={{ urlquery $labels.cluster -}}
             &var-namespace={{ urlquery $labels.namespace }}&var-workload={{ urlquery $labels.workload }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/KUBERNETES-ALERTS&section=a-workload-fails'
-      # Kubernetes does not create the pods that a workload asks for. Usually a quota or an admission policy refuses them.
+      # Kubernetes does not create the pods that a workload asks for. No metric says why: a quota, a policy, a missing ServiceAccount.
       - alert: PodsRefused
         expr: |-
           group by (cluster, namespace, workload, owner_kind) (

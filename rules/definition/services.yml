@@ -17,6 +17,7 @@ groups:
         annotations:
           summary: >-
             The job {{ $labels.job }} {{ if $value }}has repeatedly got{{ else }}gets{{ end }} no metrics for
+            {{ if and $labels.namespace $labels.pod }}the pod {{ $labels.namespace }}/{{ $labels.pod }} at {{ end -}}
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-target-is-down'
       - alert: ProbeFailed
@@ -50,6 +51,7 @@ groups:
           summary: >-
             {{ or $labels.__name__ "A service" | reReplaceAll "^pg_up" "postgres" | reReplaceAll "_up$" "" }}
             {{ if $value }}has repeatedly failed to{{ else }}does not{{ end }} respond to its exporter
+            {{ if and $labels.namespace $labels.pod }}in the pod {{ $labels.namespace }}/{{ $labels.pod }} at {{ end -}}
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }} ({{ . }}){{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-service-is-down'
       - alert: SystemdUnitFailed
