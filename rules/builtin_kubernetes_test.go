@@ -27,7 +27,7 @@ func TestRecordedWorkloadsPageOnceWithTheirReason(t *testing.T) {
 	w.wantPages(
 		"JobFailed batch/invoices 7-14: batch/invoices fails: its container app exits with an error",
 		"JobFailed batch/reindex 6-: batch/reindex fails: its container app exits with an error",
-		"PodsRefused team/wiki 5.5-25: team/wiki cannot create its pods: a quota or a policy refuses them",
+		"PodsRefused team/wiki 5.5-25: team/wiki cannot create its pods: see its event FailedCreate",
 		"WorkloadFails shop/cart 2.5-15.5: shop/cart is killed for memory, at a limit of 32 MiB",
 		"WorkloadFails shop/catalog 7.5-: shop/catalog has a pod that is not ready",
 		"WorkloadFails shop/checkout 7.5-: shop/checkout keeps restarting: its container app exits with code 1",
@@ -36,7 +36,7 @@ func TestRecordedWorkloadsPageOnceWithTheirReason(t *testing.T) {
 		"WorkloadFails shop/mailer 7.5-15.5: shop/mailer cannot start: its container app lacks a Secret or a ConfigMap, or has a wrong setting",
 		"WorkloadFails shop/orders 7.5-15.5: shop/orders keeps restarting: its container migrate exits with code 2",
 		"WorkloadFails shop/ranker 7.5-15.5: shop/ranker cannot be scheduled: no node fits its pod",
-		"WorkloadFails shop/reviews 8-: shop/reviews keeps restarting: its container app exits with code 137, as after a failed liveness probe",
+		"WorkloadFails shop/reviews 8-: shop/reviews keeps restarting: its container app exits with code 137, so something stops it, such as a failed probe or hook",
 		"WorkloadFails shop/search 2.5-8.5: shop/search is killed for memory, at a limit of 32 MiB",
 		"WorkloadFails shop/shipper 7-22.5: shop/shipper keeps restarting: its container app exits with code 1",
 		"WorkloadFails shop/thumbs 7.5-: shop/thumbs cannot pull its image thumbs:9",
@@ -59,7 +59,7 @@ func TestRecordedOutagesPageOnce(t *testing.T) {
 		"JobFailed rec-batch/late 6-: rec-batch/late has failed: it ran longer than its deadline",
 		"KubeStateMetricsAbsent 16.5-20: kube-state-metrics does not respond, so no workload or node can page",
 		"NodeNotReady rec-worker 6-11: The node rec-worker is not ready: its kubelet has stopped reporting",
-		"PodsRefused rec-strict/exporter 5.5-: rec-strict/exporter cannot create its pods: a quota or a policy refuses them",
+		"PodsRefused rec-strict/exporter 5.5-: rec-strict/exporter cannot create its pods: see its event FailedCreate",
 		"VolumeFillsUp rec-shop/files 6-13.5: The volume rec-shop/files has 2.344% of its space left",
 		"WorkloadFails rec-batch/stuck 7.5-: rec-batch/stuck cannot pull its image missing:test",
 		"WorkloadFails "+long+" 7.5-: "+long+" keeps restarting: its container app exits with code 1",
@@ -128,18 +128,22 @@ func TestAUserChangesWorkloadFailsOrTurnsItOff(t *testing.T) {
 	})
 }
 
+//test:unraced
 func TestMadeUpClustersPageOnceOrNever(t *testing.T) {
-	for _, c := range kubeCases {
+	for _, c := range slices.Concat(kubeCases, mostlyDownCases, sidecarCases, waitingCases, drainCases, monitorCases) {
 		t.Run(c.name, func(t *testing.T) { simulateKubernetes(t, c.minutes, c.report).wantPages(c.pages...) })
 	}
 }
 
-var kubeCases = []struct {
+// kubeCase is a made-up cluster, and all pages that it sends within some minutes.
+type kubeCase struct {
 	name    string
 	minutes float64
 	report  func(s kubeScrape)
 	pages   []string
-}{
+}
+
+var kubeCases = []kubeCase{
 	{"scrapes of a failing workload", 34, func(s kubeScrape) {
 		s.node(true)
 		for i := range 2 {
@@ -154,7 +158,7 @@ var kubeCases = []struct {
 	}, []string{"WorkloadFails shop/web 6.5-16: shop/web keeps restarting: its container app exits with an error"}},
 	{"a healthy pod with a wrong port", 5, func(s kubeScrape) {
 		s.target(s.pod("web-1-a", "ReplicaSet/web-1", -60, s.minute < 3), false)
-	}, []string{"TargetDown shop/web-1-a 2-: The job pods gets no metrics for 9742a871"}},
+	}, []string{"TargetDown shop/web-1-a 2-: The job pods gets no metrics for the pod shop/web-1-a at 9742a871"}},
 	{"a slow start and a slow end", 8, func(s kubeScrape) {
 		s.target(s.pod("web-2-a", "ReplicaSet/web-2", -1, s.minute >= 5), s.minute >= 5)
 		old := s.pod("web-1-a", "ReplicaSet/web-1", -60, true)
@@ -244,7 +248,7 @@ var kubeCases = []struct {
 			s.pod("web-1-a", "ReplicaSet/web-1", 6, s.minute >= 17)
 		}
 	}, []string{
-		"PodsRefused shop/web 4-20: shop/web cannot create its pods: a quota or a policy refuses them | shop/web has a pod that is not ready",
+		"PodsRefused shop/web 4-20: shop/web cannot create its pods: see its event FailedCreate | shop/web has a pod that is not ready",
 	}},
 	{"an autoscaler keeps adding pods after a repair", 18, func(s kubeScrape) {
 		s.pod("web-1-a", "ReplicaSet/web-1", -1, s.minute >= 8)

@@ -219,6 +219,37 @@ func (s kubeScrape) restarted(pod string, minute float64, reason string) {
 	s.set(1, `kube_pod_container_status_last_terminated_reason{%s, container="app", reason=%q}`, pod, reason)
 }
 
+// during reports whether a cycle that begins at minute 0 is in its first minutes.
+func (s kubeScrape) during(first, cycle float64) bool {
+	return s.minute >= 0 && math.Mod(s.minute, cycle) < first
+}
+
+// initContainer reports an init container that runs or has completed. Its policy is Always for a sidecar, and otherwise empty.
+// It returns the labels of the container.
+func (s kubeScrape) initContainer(pod, name, policy string, running bool, restarts float64) string {
+	own := fmt.Sprintf(`%s, container=%q`, pod, name)
+	s.set(1, `kube_pod_init_container_info{%s, restart_policy=%q}`, own, policy)
+	s.flag(running, `kube_pod_init_container_status_running{%s}`, own)
+	s.flag(!running, `kube_pod_init_container_status_terminated{%s}`, own)
+	s.flag(!running || policy == "Always", `kube_pod_init_container_status_ready{%s}`, own)
+	s.set(restarts, `kube_pod_init_container_status_restarts_total{%s}`, own)
+	return own
+}
+
+// initRestarted is restarted for the result of initContainer.
+func (s kubeScrape) initRestarted(container string, minute float64, reason string) {
+	s.set(s.date(minute), `kube_pod_init_container_state_started{%s}`, container)
+	s.set(s.date(minute), `kube_pod_init_container_status_last_terminated_timestamp{%s}`, container)
+	s.set(1, `kube_pod_init_container_status_last_terminated_reason{%s, reason=%q}`, container, reason)
+}
+
+// cronJobPod reports the pod of the newest Job of a CronJob, which is not ready. It returns the labels of the pod.
+func (s kubeScrape) cronJobPod(cronJob string, everyMinutes float64) string {
+	began := math.Floor(s.minute/everyMinutes) * everyMinutes
+	job := fmt.Sprintf("%s-%.0f", cronJob, s.date(began)/60)
+	return s.pod(job+"-a", "Job/"+job, began, false)
+}
+
 // target reports the scrape of an annotated pod.
 func (s kubeScrape) target(pod string, up bool) {
 	s.flag(up, `up{job="pods", instance="%x", %s}`, crc32.ChecksumIEEE([]byte(pod)), pod)

@@ -30,10 +30,16 @@ type kubernetesView struct {
 	menus   map[string]string
 }
 
-func startWithKubernetes(t *testing.T) *kubernetesView {
+// newKubernetesView starts a node without samples.
+func newKubernetesView(t *testing.T) *kubernetesView {
 	t.Helper()
 	now := func(_ *config.Config, o *Options) { o.Now = func() time.Time { return troubleBegins.Add(time.Hour) } }
-	v := &kubernetesView{t: t, node: startFull(t, t.TempDir(), now), queries: readViewQueries(t, "kubernetes.json.gz")}
+	return &kubernetesView{t: t, node: startFull(t, t.TempDir(), now), queries: readViewQueries(t, "kubernetes.json.gz")}
+}
+
+func startWithKubernetes(t *testing.T) *kubernetesView {
+	t.Helper()
+	v := newKubernetesView(t)
 	recording, err := kubetest.Recording(kubetest.Scenarios)
 	if err != nil {
 		t.Fatal(err)

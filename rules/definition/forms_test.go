@@ -16,6 +16,8 @@ var mayBeMissing = []string{
 	// A file system without a type is still full.
 	`fstype!~"tmpfs|ramfs|fuse\\..+"`,
 	`type!~"tmpfs|ramfs|fuse\\..+"`,
+	// A pod without an owner is no leftover of a drain.
+	`created_by_kind!~"DaemonSet|Node"`,
 	// Varve's own counter always has a reason.
 	`reason!="canceled"`,
 }

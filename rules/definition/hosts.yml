@@ -12,21 +12,21 @@ groups:
         expr: |-
           (min without () (up unless builtin:host_silent or 0 * builtin:host_silent) == 0
             or up and ignoring (alertname) builtin:check_flapping{alertname="TargetDown"})
-          and on (job, instance) (
+          and on (cluster, job, instance) (
             up{job=~"node([-_]exporter)?"}
             or builtin:host_silent
             or last_over_time(node_boot_time_seconds[1h])
             or last_over_time(ALERTS{alertname="HostDown", builtin="hosts"}[1h])
           )
-          unless on (job, instance) (ALERTS{alertname="TargetDown", alertstate="firing", builtin="services"}
-            and on (job, instance) resets(builtin:check_failed[1h]) > 0)
+          unless on (cluster, job, instance) (ALERTS{alertname="TargetDown", alertstate="firing", builtin="services"}
+            and on (cluster, job, instance) resets(builtin:check_failed[1h]) > 0)
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: >-
             {{ $labels.instance }}{{ with or $labels.agent $labels.host }}{{ if ne . $labels.instance }} ({{ . }}){{ end }}{{ end }}
             {{ if $value }}has failed to respond repeatedly
-            {{- else if printf "builtin:host_silent{job=%q, instance=%q}" $labels.job $labels.instance | query }}has stopped sending samples
+            {{- else if printf "builtin:host_silent{cluster=%q, job=%q, instance=%q}" $labels.cluster $labels.job $labels.instance | query }}has stopped sending samples
             {{- else }}does not respond{{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HOSTS&section=a-host-is-down'
       # The boot time also changes when the clock is set. This counter begins again only at a boot.
@@ -98,7 +98,7 @@ groups:
       - alert: HostDiskReadOnly
         expr: |-
           (node_filesystem_readonly{fstype!~"tmpfs|ramfs|fuse\\..+"} or builtin:collector_filesystem_readonly) == 1
-          and on (job, instance, device, mountpoint) (
+          and on (cluster, job, instance, device, mountpoint) (
             min_over_time(node_filesystem_readonly[1h]) == 0
             or min_over_time(builtin:collector_filesystem_readonly[1h]) == 0
             or last_over_time(ALERTS{alertname="HostDiskReadOnly", builtin="hosts"}[1h])

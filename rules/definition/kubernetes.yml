@@ -139,12 +139,15 @@ groups:
             builtin:kubernetes_pod_healthy and on (cluster, namespace, pod) kube_pod_status_ready{condition="true"} == 1
           )
       # The workloads that were down for half of the last 15 minutes, and of the last three. This finds pods that are replaced before
-      # their own time is up, as by a CronJob. A Job that has succeeded meanwhile only has pods that start slowly and finish fast.
+      # their own time is up, as by a CronJob. Two kinds of workloads are left out:
+      #  1. One pod was unhealthy for all that time. The rules for a pod judge it.
+      #  2. A Job has succeeded meanwhile. Its pods only start slowly and finish fast.
       - record: builtin:kubernetes_workload_mostly_down
         expr: |-
           count_over_time(builtin:kubernetes_workload_down[15m]) >= 14 and count_over_time(builtin:kubernetes_workload_down[3m]) >= 3
           unless on (cluster, namespace, workload, owner_kind) (
-            builtin:kubernetes_pod{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_completion_time > time() - 900
+            count_over_time(builtin:kubernetes_pod_unhealthy[15m]) >= 14
+            or builtin:kubernetes_pod{owner_kind="Job"} and on (cluster, namespace, pod) kube_pod_completion_time > time() - 900
             and on (cluster, namespace, pod) kube_pod_status_phase{phase="Succeeded"} == 1
             or label_replace(label_join(
               last_over_time(kube_cronjob_status_last_successful_time[3m]) > time() - 900,
@@ -261,7 +264,6 @@ groups:
       # Each pod has its own five minutes, so a long rollout of healthy pods is quiet.
       # The part with "offset 4m" requires that the pod was already seen unhealthy. That protects a cluster that was switched off: all
       # its pods have just restarted, and none was seen healthy in the last five minutes.
-      # A workload that was mostly down only begins an alert. Its reason keeps the alert going, and ends with the repair.
       # The final "unless" keeps a workload from having two alerts. PodsRefused and JobFailed have the same guard.
       - alert: WorkloadFails
         expr: |-
@@ -270,9 +272,7 @@ groups:
             and last_over_time(builtin:kubernetes_pod_unhealthy[10m] offset 4m)
             and on (cluster, namespace, pod) kube_pod_created < time() - 300
             or builtin:kubernetes_pod_oom_killed > time() - 300
-            or builtin:kubernetes_pod_mostly_down
-            or builtin:kubernetes_workload_mostly_down
-            unless on (cluster, namespace, workload, owner_kind) ALERTS{alertname="WorkloadFails", alertstate="firing", builtin="kubernetes"}
+            or builtin:kubernetes_pod_mostly_down or builtin:kubernetes_workload_mostly_down
             or builtin:kubernetes_still_firing{alertname="WorkloadFails"}
           ) unless on (cluster, namespace, workload, owner_kind) ALERTS{alertname=~"PodsRefused|JobFailed", alertstate="firing", builtin="kubernetes"}
         for: 2m

@@ -10,8 +10,8 @@ groups:
         expr: |-
           (min without () (up unless builtin:host_silent or 0 * builtin:host_silent) == 0
             or up and ignoring (alertname) builtin:check_flapping{alertname="TargetDown"}
-            unless on (job, instance) last_over_time(varve_build_info[1h]))
-          unless on (job, instance) ALERTS{alertname=~"HostDown|VarveDown"}
+            unless on (cluster, job, instance) last_over_time(varve_build_info[1h]))
+          unless on (cluster, job, instance) ALERTS{alertname=~"HostDown|VarveDown"}
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: >-
             {{ $labels.instance }} {{ if $value }}has failed its probe repeatedly{{ else }}fails its probe{{ end }}
-            {{- with printf "max_over_time(probe_http_status_code{job=%q, instance=%q}[5m]) >= 300" $labels.job $labels.instance | query }}
+            {{- with printf "max_over_time(probe_http_status_code{cluster=%q, job=%q, instance=%q}[5m]) >= 300" $labels.cluster $labels.job $labels.instance | query }}
             with HTTP status {{ . | first | value }}{{ end }}
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/SERVICES&section=a-probe-fails'
       # A probe that cannot connect has no certificate. The range keeps the alert from ending and paging again.

@@ -130,7 +130,7 @@ groups:
             or changes(builtin:check_failed[10m]) >= 3
             or resets(builtin:check_failed[30m]) >= 5
             or (max_over_time(builtin:check_failed[135s]) == 1 or resets(builtin:check_failed[1h]) >= 3)
-            unless on (job, instance) count_over_time(up[2m]) > 3
+            unless on (cluster, job, instance) count_over_time(up[2m]) > 3
           ) and ignoring (alertstate, builtin, severity) (
             ALERTS{alertstate="firing", builtin="services"}
             or label_replace(ALERTS{alertname="HostDown", alertstate="firing", builtin="hosts"}, "alertname", "TargetDown", "", "")

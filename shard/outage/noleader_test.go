@@ -95,8 +95,8 @@ func TestNoLeaderMatchesItsRuleAndClaimsNoLostMajority(t *testing.T) {
 	if got := a.Labels.String(); got != `{alertname="VarveNoLeader", severity="critical"}` {
 		t.Errorf("the labels are %s", got)
 	}
-	// The expression keeps no label of its series.
-	for _, want := range []string{"expr: max(", "labels: {severity: critical}\n", a.Annotations.Get("action"), a.Annotations.Get("runbook_url")} {
+	// The expression keeps only the label cluster, which a server's own series lack.
+	for _, want := range []string{"expr: max by (cluster) (", "labels: {severity: critical}\n", a.Annotations.Get("action"), a.Annotations.Get("runbook_url")} {
 		if !strings.Contains(rule, want) {
 			t.Errorf("the rule lacks %q:\n%s", want, rule)
 		}

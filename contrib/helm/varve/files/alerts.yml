@@ -10,13 +10,17 @@
 # Prometheus and Alertmanager have some metrics of the same names. A rule on these joins
 # varve_build_info, so that a scraped or imported Prometheus does not page as Varve.
 #
+# Another cluster may forward its metrics here, with the same job and instance. So each "by"
+# and "on" names the label cluster. Arithmetic joins on all labels, or it would fail for a
+# second server that differs in some other label.
+#
 # Each runbook_url opens the manual that Varve serves. If a Prometheus evaluates these
 # rules, put the address of a Varve in place of the template at the start of each URL.
 groups:
   - name: varve
     rules:
       - alert: VarveDown
-        expr: absent(varve_build_info) or (up == 0 and on (job, instance) last_over_time(varve_build_info[1w]))
+        expr: absent(varve_build_info) or (up == 0 and on (cluster, job, instance) last_over_time(varve_build_info[1w]))
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -25,7 +29,7 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-does-not-start'
       # It has no "for", and looks back, because the node is down most of the time.
       - alert: VarveCrashLoop
-        expr: max by (instance) (max_over_time(varve_server_recent_crashes[10m])) >= 3
+        expr: max by (cluster, instance) (max_over_time(varve_server_recent_crashes[10m])) >= 3
         labels: {severity: critical}
         annotations:
           summary: A node has crashed at least three times in 15 minutes
@@ -33,7 +37,7 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-keeps-crashing'
       # Varve sends this alert without a rule. Its own metrics have no series up, so the rule does not page again.
       - alert: VarveDiskFull
-        expr: (varve_kv_free_bytes >= 0) < varve_kv_reserve_bytes and on (job, instance) up
+        expr: (varve_kv_free_bytes >= 0) < varve_kv_reserve_bytes and up
         labels: {severity: critical}
         annotations:
           summary: The disk reserve is reached, and writes get 503 unless most replicas have space
@@ -118,7 +122,7 @@ groups:
           action: The Storage page and the log of that node say why. The backup is tried again.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/BACKUP-FAILURES&section=a-backup-fails'
       - alert: VarveArchiveLost
-        expr: max(max_over_time(varve_archive_days{state="lost"}[10m])) > 0
+        expr: max by (cluster) (max_over_time(varve_archive_days{state="lost"}[10m])) > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -134,7 +138,7 @@ groups:
           action: Check the S3 server, `archive.to`, `archive.s3.*` and the keys. For a directory, check its mount.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=the-archive-is-unreachable'
       - alert: VarveArchiveExpiring
-        expr: max(max_over_time(varve_archive_expiring_folders[10m])) > 0
+        expr: max by (cluster) (max_over_time(varve_archive_expiring_folders[10m])) > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -142,7 +146,7 @@ groups:
           action: Give the bucket the rules that `varve archive list` prints.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=a-lifecycle-rule-is-too-short'
       - alert: VarveArchiveUnlisted
-        expr: max(max_over_time(varve_archive_days{state="unlisted"}[10m])) > 0
+        expr: max by (cluster) (max_over_time(varve_archive_days{state="unlisted"}[10m])) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -158,7 +162,7 @@ groups:
           action: Remove the cause that `varve status` names.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/ARCHIVE-FAILURES&section=days-wait'
       - alert: VarveRequestsFail
-        expr: sum by (instance, route) (rate(varve_server_requests_total{code=~"5.."}[2m])) > 0.1
+        expr: sum by (cluster, instance, route) (rate(varve_server_requests_total{code=~"5.."}[2m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -173,7 +177,7 @@ groups:
           action: This is a bug. Report it with the stack trace from the log. The node keeps running.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-request-panics'
       - alert: VarveWritesRefused
-        expr: sum by (instance, reason) (rate(varve_ingest_refused_total[5m])) > 0
+        expr: sum by (cluster, instance, reason) (rate(varve_ingest_refused_total[5m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -220,7 +224,7 @@ groups:
           action: The log names the partition and the cause. The partition stays readable, but uses more space. Varve retries after an hour.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
+        expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(varve_kv_fsync_seconds_bucket[5m]))) > 0.2
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -263,7 +267,7 @@ groups:
           action: Fix the clock within a day; a clock that is right now needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveMemory
-        expr: (varve_server_anonymous_memory_bytes or process_resident_memory_bytes) / on (instance, job) varve_server_memory_limit_bytes > 0.95
+        expr: (varve_server_anonymous_memory_bytes or process_resident_memory_bytes) / varve_server_memory_limit_bytes > 0.95
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -273,11 +277,11 @@ groups:
       # The first load of a large metric looks like an explosion. So stored series must still grow after five minutes.
       - alert: VarveSeriesExplode
         expr: |-
-          max by (tenant, metric, label, culprit_job, rule) (
+          max by (cluster, tenant, metric, label, culprit_job, rule) (
             max_over_time(varve_tenant_culprit_refused[2m]) > 0
-            or max_over_time(varve_tenant_culprit_refused[2m]) and on (tenant, metric, label, culprit_job) (
+            or max_over_time(varve_tenant_culprit_refused[2m]) and on (cluster, tenant, metric, label, culprit_job) (
               max_over_time(varve_tenant_culprit_series_per_second[2m]) > 0.1 * max_over_time(varve_tenant_culprit_series_per_second[15m])
-              and on (tenant, metric, label, culprit_job) varve_tenant_culprit_refused offset 5m
+              and on (cluster, tenant, metric, label, culprit_job) varve_tenant_culprit_refused offset 5m
             )
           )
         labels: {severity: warning}
@@ -292,7 +296,7 @@ groups:
           action: Run `varve status`. A first load of series that you expect needs nothing.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/CARDINALITY&section=end-an-explosion'
       - alert: VarveSeriesLackMemory
-        expr: varve_series_memory_short > 0 unless on (instance, job) varve_tenant_culprit_refused
+        expr: varve_series_memory_short > 0 unless ignoring (tenant, metric, label, culprit_job, rule) varve_tenant_culprit_refused
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -300,7 +304,7 @@ groups:
           action: Add memory, or send fewer series; `varve status` names the limit and the smallest member.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-server-runs-out-of-memory-oom'
       - alert: VarveQueriesRejected
-        expr: sum by (instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[2m])) > 0
+        expr: sum by (cluster, instance, reason) (rate(varve_query_rejected_total{reason!="canceled"}[2m])) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -308,7 +312,7 @@ groups:
           action: The Queries page names the expensive queries. Narrow them, or raise `query.max-concurrency`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarveDeniedRequests
-        expr: sum by (instance, reason) (rate(varve_server_denied_requests_total[15m])) > 1
+        expr: sum by (cluster, instance, reason) (rate(varve_server_denied_requests_total[15m])) > 1
         for: 15m
         labels: {severity: info}
         annotations:
@@ -364,7 +368,7 @@ groups:
           action: Give the node more memory, or lower `ha.failover`.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHASamplesUnfilled
-        expr: increase(varve_ha_unfilled_samples_total[15m]) > 0 and on (job, instance) varve_ha_uncertain_to_timestamp_seconds{cause="unfilled"}
+        expr: increase(varve_ha_unfilled_samples_total[15m]) > 0 and ignoring (tenant, pair, cause) varve_ha_uncertain_to_timestamp_seconds{cause="unfilled"}
         labels: {severity: warning}
         annotations:
           summary: Samples of a standby were dropped although they might have filled holes in an HA pair's series
@@ -388,7 +392,7 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       # The range bridges a change of leader.
       - alert: VarveHATimeUncertain
-        expr: max by (tenant, pair, cause) (max_over_time(varve_ha_uncertain_to_timestamp_seconds[5m])) > 0
+        expr: max by (cluster, tenant, pair, cause) (max_over_time(varve_ha_uncertain_to_timestamp_seconds[5m])) > 0
         labels: {severity: warning}
         annotations:
           summary: A buffer of an HA pair was lost, or samples were not deduplicated, so series may have holes or duplicated samples
@@ -397,7 +401,7 @@ groups:
   # Of a cluster. Without a leader nothing can be stored, so the rules VarveNoLeader and
   # VarveNodeWaits need somebody else who scrapes the nodes. Voters also send VarveNoLeader without a rule.
       - alert: VarveSamplesLost
-        expr: max by (cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
+        expr: max by (cluster, cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
         labels: {severity: warning}
         annotations:
           summary: Samples of another region will not arrive
@@ -423,7 +427,7 @@ groups:
     interval: 10s
     rules:
       - alert: VarveResourcesMixed
-        expr: group by (tenant, sender_job) (varve_tenant_mixed_resources)
+        expr: group by (cluster, tenant, sender_job) (varve_tenant_mixed_resources)
         labels: {severity: warning}
         annotations:
           summary: Several OpenTelemetry resources write the same series
@@ -435,7 +439,7 @@ groups:
   - name: varve-notifications
     rules:
       - alert: VarveNotificationsFail
-        expr: sum by (instance, integration) (increase(alertmanager_notifications_failed_total[15m]) and on (job, instance) varve_build_info) > 0
+        expr: sum by (cluster, instance, integration) (increase(alertmanager_notifications_failed_total[15m]) and on (cluster, job, instance) varve_build_info) > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -443,7 +447,7 @@ groups:
           action: The log names the receiver and its response. Route this alert to a second receiver.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/ALERTS&section=an-alert-does-not-arrive'
       - alert: VarveAlertsNotDelivered
-        expr: increase(prometheus_notifications_dropped_total[5m]) > 0 and on (job, instance) varve_build_info or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
+        expr: increase(prometheus_notifications_dropped_total[5m]) > 0 and on (cluster, job, instance) varve_build_info or increase(varve_alertmanager_refused_alerts_total[5m]) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -454,22 +458,22 @@ groups:
     rules:
       # These two have no "for", which would take short faults in successive evaluations for one long fault.
       - alert: VarveNoLeader
-        expr: max(min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0) > 0
+        expr: max by (cluster) (min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0) > 0
         labels: {severity: critical}
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
           action: Start the nodes that are down, or repair the network. `varve cluster status` names them. Reset the cluster only if most nodes are gone for good.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=the-cluster-has-no-leader'
       - alert: VarveNodeDown
-        expr: max(min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
+        expr: max by (cluster) (min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
         labels: {severity: warning}
         annotations:
           summary: A node of the cluster has been unreachable for over half a minute
-          description: 'Down:{{ range query "group by (node) (last_over_time(varve_cluster_member_down[1m]))" | sortByLabel "node" }} {{ .Labels.node }}{{ end }}'
+          description: 'Down:{{ range printf "group by (node) (last_over_time(varve_cluster_member_down{cluster=%q}[1m]))" $labels.cluster | query | sortByLabel "node" }} {{ .Labels.node }}{{ end }}'
           action: Start or replace the node that `varve cluster status` names, and stop no other node. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
-        expr: max by (node) (varve_cluster_lag_entries) > 0
+        expr: max by (cluster, node) (varve_cluster_lag_entries) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -477,14 +481,14 @@ groups:
           action: Watch the lag in `varve cluster status`. Check the replica's log, disk and CPU.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-behind'
       - alert: VarveNodeStopped
-        expr: max by (instance, group) (varve_log_failed) > 0
+        expr: max by (cluster, instance, group) (varve_log_failed) > 0
         labels: {severity: critical}
         annotations:
           summary: A node has stopped replicating, because it could not apply a log entry as the others did
           action: The log names the cause. Stop the node, move its data directory aside, and start it with an empty one. It then copies the data of another node.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodesDiffer
-        expr: max by (node) (varve_compare_differing_partitions) > 0 or max by (node) (varve_cluster_problem{kind="keys"}) > 0
+        expr: max by (cluster, node) (varve_compare_differing_partitions) > 0 or max by (cluster, node) (varve_cluster_problem{kind="keys"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -492,7 +496,7 @@ groups:
           action: Run `varve cluster compare`. A node that differs from the majority repairs itself. Without a majority, nothing changes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=nodes-have-different-data'
       - alert: VarveKeysInQuarantine
-        expr: max by (node) (varve_cluster_problem{kind="quarantine"}) > 0
+        expr: max by (cluster, node) (varve_cluster_problem{kind="quarantine"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -508,7 +512,7 @@ groups:
           action: Run `varve cluster settings`. Correct the node's flags, or apply them to all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveSettingsDiffer
-        expr: max by (node) (varve_cluster_problem{kind="settings"}) > 0
+        expr: max by (cluster, node) (varve_cluster_problem{kind="settings"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -516,7 +520,7 @@ groups:
           action: Run `varve cluster settings`, and remove the difference before that node becomes the leader.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveNodeNotReady
-        expr: max by (node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
+        expr: max by (cluster, node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -532,7 +536,7 @@ groups:
           action: Run `varve cluster status` at that node to see what it waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveClocksDiffer
-        expr: max by (node) (abs(varve_cluster_clock_ahead_seconds)) > 10
+        expr: max by (cluster, node) (abs(varve_cluster_clock_ahead_seconds)) > 10
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -540,14 +544,14 @@ groups:
           action: Synchronize the clocks with NTP. The leader's clock decides which samples are too old or too far ahead.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveManyElections
-        expr: sum by (group) (increase(varve_log_failovers_total[1h])) > 7
+        expr: sum by (cluster, group) (increase(varve_log_failovers_total[1h])) > 7
         labels: {severity: warning}
         annotations:
           summary: The nodes elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=the-disk-is-slow'
       - alert: VarveCopyBehind
-        expr: max by (keyspace, node) (varve_copies_lag_seconds) > 300
+        expr: max by (cluster, keyspace, node) (varve_copies_lag_seconds) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -555,14 +559,14 @@ groups:
           action: Bring the node back or replace it. `/kv/repair/KEYSPACE` has the error.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveKeyspaceLost
-        expr: max by (keyspace) (varve_copies_lost) > 0
+        expr: max by (cluster, keyspace) (varve_copies_lost) > 0
         labels: {severity: critical}
         annotations:
           summary: A keyspace has lost as many copies as a write needs, and may lack keys
           action: Import its keys. Then run `varve cluster accept-loss keyspace/NAME`, which ends this alert.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/QUORUMS&section=lost-copies'
       - alert: VarveCopiesWithoutPolicy
-        expr: max by (keyspace) (varve_copies_without_policy) > 0
+        expr: max by (cluster, keyspace) (varve_copies_without_policy) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -576,7 +580,7 @@ groups:
   - name: varve-shards
     rules:
       - alert: VarveShardWithoutMajority
-        expr: max by (shard) (varve_cluster_shard_leaderless) > 0
+        expr: max by (cluster, shard) (varve_cluster_shard_leaderless) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -591,7 +595,7 @@ groups:
           action: Bring back the shard that decides the transaction. `varve cluster status` names that shard and the keyspaces.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back'
       - alert: VarveCommitWaitRefused
-        expr: varve_commit_clock_offset_ratio > 0.4 and on () max(varve_commit_timed_total) > 0
+        expr: varve_commit_clock_offset_ratio > 0.4 and on (cluster) max by (cluster) (varve_commit_timed_total) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -599,7 +603,7 @@ groups:
           action: Synchronize the clocks with NTP, or raise `cluster.clock-offset-max` on all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveShardOnDetour
-        expr: max by (shard) (varve_cluster_shard_detour) > 0
+        expr: max by (cluster, shard) (varve_cluster_shard_detour) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -607,28 +611,28 @@ groups:
           action: Start a majority of the shard's nodes, and free disk space. The shard gets its writes back once it has been healthy for five minutes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
-        expr: max by (shard) (varve_cluster_shard_move_idle_seconds) > 3600
+        expr: max by (cluster, shard) (varve_cluster_shard_move_idle_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
           action: "`varve cluster status` says what the move waits for. A move needs all nodes of both shards."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveKeyMoveStalled
-        expr: max(varve_cluster_key_move_idle_seconds) > 900
+        expr: max by (cluster) (varve_cluster_key_move_idle_seconds) > 900
         labels: {severity: warning}
         annotations:
           summary: A move of keys between shards has made no progress for 15 minutes
           action: "`varve cluster status` says what the move waits for. A move needs a majority of both shards, and disk space on the target."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveDeletionStalled
-        expr: max by (shard) (varve_deletion_waiting_seconds) > 3600
+        expr: max by (cluster, shard) (varve_deletion_waiting_seconds) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has not carried out a deletion for an hour
           action: The Storage page says why. Start a majority of the shard's nodes, and free disk space. The deletion then resumes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveReplacementBlocked
-        expr: max(varve_cluster_replacements{state="blocked"}) > 0
+        expr: max by (cluster) (varve_cluster_replacements{state="blocked"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -636,7 +640,7 @@ groups:
           action: Start the node, or a spare; `varve cluster status` says what the replacement waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
-        expr: max by (shard) (varve_cluster_shard_majority_in_one_zone) > 0
+        expr: max by (cluster, shard) (varve_cluster_shard_majority_in_one_zone) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -646,7 +650,7 @@ groups:
   - name: varve-forwarding
     rules:
       - alert: VarveForwardingBehind
-        expr: max by (remote_name) (varve_forward_delay_seconds) > 120
+        expr: max by (cluster, remote_name) (varve_forward_delay_seconds) > 120
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -654,7 +658,7 @@ groups:
           action: Read the last error at `/api/v1/status/forward`, and repair the destination. The samples stay queued.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingQueueFilling
-        expr: max by (remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
+        expr: max by (cluster, remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -662,7 +666,7 @@ groups:
           action: Bring the destination back, or raise `forward.max-queue-bytes` and reload.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingGap
-        expr: time() - max by (remote_name) (varve_forward_last_gap_timestamp_seconds) < 3600
+        expr: time() - max by (cluster, remote_name) (varve_forward_last_gap_timestamp_seconds) < 3600
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -671,7 +675,7 @@ groups:
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
       # Any restart or change of leader may lose one response.
       - alert: VarveForwardingUnconfirmed
-        expr: time() - max by (remote_name) (varve_forward_last_inferred_timestamp_seconds) < 240
+        expr: time() - max by (cluster, remote_name) (varve_forward_last_inferred_timestamp_seconds) < 240
         for: 30m
         labels: {severity: info}
         annotations:
@@ -679,7 +683,7 @@ groups:
           action: "`/api/v1/status/forward` has the times in `lastInferred`. Compare that range if every sample counts."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=a-destination-lacks-samples'
       - alert: VarveForwardingRefused
-        expr: sum by (remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m]) and on (job, instance) varve_build_info) > 0
+        expr: sum by (cluster, remote_name) (increase(prometheus_remote_storage_samples_failed_total[5m]) and on (cluster, job, instance) varve_build_info) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -689,7 +693,7 @@ groups:
   - name: varve-regions
     rules:
       - alert: VarveRegionUnreachable
-        expr: max by (instance, peer) (varve_region_up) == 0
+        expr: max by (cluster, instance, peer) (varve_region_up) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -697,7 +701,7 @@ groups:
           action: "`varve region status` has the last error. Check the network, `region.peers` and the secret."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionBehind
-        expr: max by (instance, peer, kind) (varve_region_lag_seconds) > 60
+        expr: max by (cluster, instance, peer, kind) (varve_region_lag_seconds) > 60
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -712,14 +716,14 @@ groups:
           action: Run `varve scrub --wait`, and check the disk.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=data-is-damaged'
       - alert: VarveManyLives
-        expr: max by (instance, keyspace) (varve_crdt_lives) >= 256
+        expr: max by (cluster, instance, keyspace) (varve_crdt_lives) >= 256
         labels: {severity: warning}
         annotations:
           summary: A region has often restarted while cut off from its peers, which slows the replication of a keyspace
           action: Stop the restarts. To make the keyspace fast again, export it and import it under a new name.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=restarts-slow-a-replicated-keyspace'
       - alert: VarveRegionClockOffset
-        expr: max by (instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
+        expr: max by (cluster, instance, peer) (abs(varve_region_clock_offset_seconds)) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -727,7 +731,7 @@ groups:
           action: Synchronize the clocks with NTP.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveRegionGapOpen
-        expr: max by (peer) (varve_region_open_gaps) > 0
+        expr: max by (cluster, peer) (varve_region_open_gaps) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -735,7 +739,7 @@ groups:
           action: Read the progress and the last error in `varve region status`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-gap-is-filling'
       - alert: VarveRegionDeletionPending
-        expr: max by (peer) (varve_region_pending_deletions) > 0
+        expr: max by (cluster, peer) (varve_region_pending_deletions) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -743,7 +747,7 @@ groups:
           action: Bring that region back, or run `varve region status` there.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/YOUNG&section=a-region-is-unreachable-or-behind'
       - alert: VarveRegionRulesDiffer
-        expr: max by (instance, keyspace) (varve_crdt_rules_differ) == 1
+        expr: max by (cluster, instance, keyspace) (varve_crdt_rules_differ) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -754,7 +758,7 @@ groups:
   - name: varve-data
     rules:
       - alert: VarveTopicGroupBehind
-        expr: max by (topic, group) (varve_topics_oldest_age_seconds) > 600
+        expr: max by (cluster, topic, group) (varve_topics_oldest_age_seconds) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -762,7 +766,7 @@ groups:
           action: The Topics page shows its consumers and pending messages. Start or add consumers, or delete a group that nobody reads.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicLagGrows
-        expr: max by (topic, group) (varve_topics_lag_messages) > 1000 and max by (topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
+        expr: max by (cluster, topic, group) (varve_topics_lag_messages) > 1000 and max by (cluster, topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -770,21 +774,21 @@ groups:
           action: Add consumers, or raise `max_pending`, before retention removes unread messages or the memory is full.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicDeadLetters
-        expr: sum by (topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
+        expr: sum by (cluster, topic, group) (increase(varve_topics_dead_letters_total[1h])) > 0 or sum by (cluster, topic, group) (varve_topics_dead_letters_total unless varve_topics_dead_letters_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
           summary: A consumer group has moved messages to its dead letters after `max_deliveries`
           action: Read the dead letters on the Topics page, repair the consumer, and publish them again.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicMessagesMissed
-        expr: sum by (topic, group) (increase(varve_topics_missed_messages_total[1h])) > 0 or sum by (topic, group) (varve_topics_missed_messages_total unless varve_topics_missed_messages_total offset 1h) > 0
+        expr: sum by (cluster, topic, group) (increase(varve_topics_missed_messages_total[1h])) > 0 or sum by (cluster, topic, group) (varve_topics_missed_messages_total unless varve_topics_missed_messages_total offset 1h) > 0
         labels: {severity: warning}
         annotations:
           summary: Retention or a trim has removed messages before a group acknowledged them
           action: Add consumers, or raise `max_length` and `max_age`. Have the publishers send the lost messages again.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicGroupsOmitted
-        expr: max(varve_topics_omitted_groups) > 0
+        expr: max by (cluster) (varve_topics_omitted_groups) > 0
         for: 1h
         labels: {severity: info}
         annotations:
@@ -823,7 +827,7 @@ groups:
           action: A client has an old password, or somebody is guessing. Find that client.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=logins-fail'
       - alert: VarveEtcdCallsFail
-        expr: sum by (instance) (rate(varve_etcd_calls_total{code=~"Internal|DataLoss|Unavailable|ResourceExhausted|DeadlineExceeded"}[5m])) / sum by (instance) (rate(varve_etcd_calls_total[5m])) > 0.05
+        expr: sum by (cluster, instance) (rate(varve_etcd_calls_total{code=~"Internal|DataLoss|Unavailable|ResourceExhausted|DeadlineExceeded"}[5m])) / sum by (cluster, instance) (rate(varve_etcd_calls_total[5m])) > 0.05
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -13,8 +13,26 @@ const because = (reason: string, expr: string) => withLabel(expr, 'reason', reas
 const onContainer = 'on (namespace, pod, container)'
 const onWorkload = 'on (namespace, workload)'
 
-// troubledPods has a series for each failing pod, with one reason. Pods that have finished or are being deleted are left out.
-function troubledPods({ select, withInit, phase, finished, recentRestarts }: Pods): string {
+// waitingOnPurpose has the pods that a scheduling gate holds back, and those of Jobs whose init container is at its first try. A
+// sidecar does not count, because it runs beside any fault. rules/definition/kubernetes.yml excuses the same pods.
+function waitingOnPurpose({ select }: Pods): string {
+  const init = (name: string, ...matchers: string[]) => select(`kube_pod_init_container_${name}`, ...matchers)
+  const firstTry = `${init('status_running')} == 1 and ${init('status_restarts_total')} == 0 unless ${onContainer} ${init('info', 'restart_policy="Always"')}`
+  return `${select('kube_pod_status_reason', 'reason="SchedulingGated"')} == 1 or ${firstTry} and ${onPod} ${select('kube_pod_owner', 'owner_kind="Job"')}`
+}
+
+// evicted has the pods that the kubelet has evicted in the last 15 minutes. Such a pod keeps its reason until somebody deletes it. Some
+// have no time of completion, so the reason must also be new.
+function evicted({ select }: Pods): string {
+  const reason = select('kube_pod_status_reason', 'reason="Evicted"')
+  const older = `${reason} offset 15m == 1 or ${select('kube_pod_completion_time')} < time() - 900`
+  return `group by (namespace, pod, reason) (${reason} == 1 unless on (namespace, pod, uid) (${older}))`
+}
+
+// troubledPods has a series for each failing pod, with one reason. Pods that wait on purpose or are being deleted are left out. So are
+// those that have finished, unless they were just evicted.
+function troubledPods(pods: Pods): string {
+  const { select, withInit, phase, finished, recentRestarts } = pods
   const waiting = (matcher: string) => `${withInit('status_waiting_reason', matcher)} == 1`
   const backingOff = waiting('reason="CrashLoopBackOff"')
   // These containers wait for a specific cause, such as ImagePullBackOff. The excluded values name no cause.
@@ -37,11 +55,17 @@ function troubledPods({ select, withInit, phase, finished, recentRestarts }: Pod
   const stuck = `(${waiting('reason="ContainerCreating"')} or ${onPod} ${because('Not ready', `${ready} == 0 or ${phase('Pending')}`)})
 and on (namespace, pod, uid) last_over_time(${select('kube_pod_owner')}[3m] offset 5m) unless ${onPod} max_over_time(${ready}[2m]) == 1`
 
+  // A pod is mostly down if it was not ready for about half of 15 minutes, and at some time in the last five. Three changes mean two
+  // outages, so one long outage leaves the table with its repair. A young pod has too few samples to tell.
+  const mostlyDown = because('Often not ready', `${ready} and avg_over_time(${ready}[15m]) < 0.54 and changes(${ready}[15m]) >= 3
+and min_over_time(${ready}[5m]) == 0 and on (namespace, pod, uid) last_over_time(${select('kube_pod_owner')}[3m] offset 7m)`)
+
   // The reasons are ordered from the most specific to the least. "or" keeps the first one that a pod has.
   const reasons = [
-    because('Unbound claim', unboundClaim), because('Unschedulable', unschedulable), cannotStart, crashing, backingOff, stuck,
+    because('Unbound claim', unboundClaim), because('Unschedulable', unschedulable), cannotStart, crashing, backingOff, mostlyDown, stuck,
   ].map((expr) => `group by (namespace, pod, reason) (${expr})`).join(`\nor ${onPod} `)
-  return `topk ${byPod} (1, ${reasons})\nunless ${onPod} (${finished} or ${select('kube_pod_deletion_timestamp')})`
+  const excused = `${finished} or ${select('kube_pod_deletion_timestamp')} or ${waitingOnPurpose(pods)}`
+  return `topk ${byPod} (1, ${reasons})\nunless ${onPod} (${excused})\nor ${onPod} ${evicted(pods)}`
 }
 
 // refused has the workloads whose pods Kubernetes does not create, as under a quota. A Deployment reports that as ReplicaFailure. A
