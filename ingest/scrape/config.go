@@ -129,6 +129,9 @@ func (c Config) JobNames() (names []string) {
 	return names
 }
 
+// Global returns the section global, whose defaults added jobs take too.
+func (c Config) Global() *config.GlobalConfig { return &c.orDefault().GlobalConfig }
+
 // RuleFiles returns the patterns of rule_files, joined to the file's folder.
 func (c Config) RuleFiles() []string { return c.orDefault().RuleFiles }
 

@@ -29,6 +29,8 @@
 // transaction.go and order.go. session.go and job.go start and stop the loops.
 // claim.go bounds the memory of a target, and footprint.go counts it. traffic.go bounds the running scrapes.
 // dropped.go keeps what relabelling dropped, and moved.go ends the series of a target that changes its shard.
+// added.go outlines the jobs that come and go without a Config, such as those of ServiceMonitors. Each has a goroutine
+// of its own in place of Run's. Locks are taken in this order: jobErrors.mu, addedSet.mu, sharedDiscovery.mu.
 // check.go judges a configuration without running it, and failures.go a running one.
 //
 // FuzzLoopAgainstPrometheus holds the loop to Prometheus's own. VARVE_SCRAPE_SEEDS=1000

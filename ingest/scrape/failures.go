@@ -101,6 +101,9 @@ func (s *Scraper) Failures() (all []Failure) {
 			add(CauseFile, "a target file is read only in part: "+err.Error())
 		}
 	}
+	for _, r := range s.addedSet().list() {
+		all = append(all, r.failures()...)
+	}
 	return all
 }
 
@@ -116,6 +119,9 @@ func (j *jobErrors) unbuilt() bool {
 	return false
 }
 
+// CountFailures adds to the metric of failed jobs what keeps jobs from being added, such as a refused monitor.
+func (s *Scraper) CountFailures(count func(Cause) int) { s.otherFailures.Store(&count) }
+
 func (s *Scraper) registerFailures() {
 	for _, cause := range []Cause{CauseJob, CauseTarget, CauseFile, CauseDiscovery} {
 		s.options.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -126,6 +132,9 @@ func (s *Scraper) registerFailures() {
 				if f.Cause == cause {
 					n++
 				}
+			}
+			if other := s.otherFailures.Load(); other != nil {
+				n += float64((*other)(cause))
 			}
 			return n
 		}))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +33,16 @@ type scrapeJob struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	settings *jobSettings
-	targets  int // of all shards
+	targets  int            // of all shards
+	started  sync.WaitGroup // its loops, until they have written their stale markers
+
+	// added is nil for a job of the Config.
+	added *AddedJob
+	// barren has the groups of an added job of which its settings drop every target. Most groups of a namespace
+	// belong to other monitors, and would be relabeled again whenever any pod changes.
+	barren map[*targetgroup.Group]bool
+	// retired says that the job is removed, and its series end.
+	retired atomic.Bool
 
 	failureLog atomic.Pointer[logging.JSONFileLogger]
 	// overLimit is the error with which all scrapes fail while there are too many targets.
@@ -45,15 +55,14 @@ type scrapeJob struct {
 	elsewhere map[uint64]bool
 }
 
-func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
+func newScrapeJob(r *session, c *config.ScrapeConfig, seed uint64) (*scrapeJob, error) {
 	settings, err := newJobSettings(c, r.scraper.options.HTTP, r.scraper.options.Features)
 	if err != nil {
 		return nil, err
 	}
-	j := &scrapeJob{session: r, name: c.JobName, log: r.scraper.options.Log.With(jobKey, c.JobName), seed: r.seed, settings: settings}
+	j := &scrapeJob{session: r, name: c.JobName, log: r.scraper.options.Log.With(jobKey, c.JobName), seed: seed, settings: settings}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
 	j.dropped.Store(&dropped{config: c})
-	j.failureLog.Store(r.failureLogs[c.ScrapeFailureLogFile])
 	r.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
 	return j, nil
 }
@@ -64,6 +73,11 @@ func newScrapeJob(r *session, c *config.ScrapeConfig) (*scrapeJob, error) {
 func (j *scrapeJob) update(groups []*targetgroup.Group) {
 	began := time.Now()
 	wanted := j.relabel(groups)
+	if s := j.session.scraper; j.added != nil {
+		s.urls.claim(j, wanted)
+	} else if slices.Contains(s.options.Yielding, j.name) {
+		s.urls.yield(j, wanted)
+	}
 	j.targets = len(wanted)
 	j.checkLimit(j.targets)
 	loops := make(map[uint64]*loop, len(wanted))
@@ -98,28 +112,45 @@ type discovered struct {
 // relabel returns the targets to scrape by their keys, and records the dropped and invalid ones.
 func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
 	c, builder := j.settings.config, labels.NewBuilder(labels.EmptyLabels())
-	wanted, invalid := map[uint64]discovered{}, ""
+	wanted, barren := map[uint64]discovered{}, map[*targetgroup.Group]bool{}
 	failed := j.session.metrics.jobs.syncFailed.WithLabelValues(j.name)
 	left := &dropped{config: c}
+	admit := func(labels.Labels) error { return nil }
+	if j.added != nil {
+		admit = j.added.Guard(groups)
+	}
 	for _, group := range groups {
+		before, known := left.count, j.barren[group]
 		for i, own := range group.Targets {
+			if known {
+				left.add(own, group.Labels)
+				continue
+			}
 			ls, err := scrape.PopulateLabels(builder, c, own, group.Labels)
 			if err != nil {
 				err = fmt.Errorf("instance %d in group %s: %w", i, group, err)
 				failed.Inc()
 				j.log.Error("scrape target is invalid", "err", err)
-				invalid = "a target is invalid and is not scraped: " + adviseAddress(err.Error())
+				left.invalid = "a target is invalid and is not scraped: " + adviseAddress(err.Error())
+				continue
+			}
+			if ls.IsEmpty() {
+				left.add(own, group.Labels)
+				continue
+			}
+			if err := admit(ls); err != nil {
+				left.invalid = "a target is refused and is not scraped: " + err.Error()
 				continue
 			}
 			target := scrape.NewTarget(ls, c, own, group.Labels)
-			if !ls.IsEmpty() {
-				wanted[hashText(fmt.Sprintf("%016d%s", ls.Hash(), target.URL()))] = discovered{target, own, group.Labels}
-				continue
-			}
-			left.add(discovered{target, own, group.Labels})
+			wanted[hashText(fmt.Sprintf("%016d%s", ls.Hash(), target.URL()))] = discovered{target, own, group.Labels}
+		}
+		if j.added != nil && left.count-before == len(group.Targets) {
+			barren[group] = true
 		}
 	}
-	j.session.scraper.jobErrors.change(j.name, func(e *jobError) { e.target = invalid })
+	j.barren = barren
+	j.session.scraper.jobErrors.change(j.name, func(e *jobError) { e.target = left.invalid })
 	j.dropped.Store(left)
 	return wanted
 }
@@ -132,6 +163,7 @@ func (j *scrapeJob) reload(c *config.ScrapeConfig) error {
 		return err
 	}
 	j.settings = settings
+	j.barren = nil
 	j.session.metrics.jobs.targetLimit.WithLabelValues(j.name).Set(float64(c.TargetLimit))
 	j.checkLimit(j.targets)
 	same := sameSeries(*old.config, *c)
@@ -181,7 +213,9 @@ func (j *scrapeJob) start(key uint64, target *scrape.Target, kept *cache, after 
 		counted = 1
 	}
 	l.scraper.unended.Add(counted)
+	j.started.Add(1)
 	j.session.running.Go(func() {
+		defer j.started.Done()
 		defer l.scraper.unended.Add(-counted)
 		if after != nil {
 			<-after
@@ -213,8 +247,14 @@ func (j *scrapeJob) replace(loops map[uint64]*loop, elsewhere map[uint64]bool) {
 
 // stop ends all loops without stale markers.
 func (j *scrapeJob) stop() {
-	j.replace(nil, j.elsewhere)
+	j.stopLoops()
 	j.cancel()
+}
+
+// stopLoops returns after the last scrape. The loops write stale markers until the job's context ends.
+func (j *scrapeJob) stopLoops() {
+	j.replace(nil, j.elsewhere)
+	j.session.scraper.urls.forget(j)
 	j.settings.closeConnections()
 	j.session.metrics.jobs.forget(j.name)
 }
@@ -239,7 +279,7 @@ func (j *scrapeJob) active() []*scrape.Target {
 func (j *scrapeJob) droppedTargets() (kept []*scrape.Target, count int) {
 	d := j.dropped.Load()
 	for _, t := range d.kept {
-		kept = append(kept, t.Target)
+		kept = append(kept, t.target(d.config))
 	}
 	return kept, d.count
 }

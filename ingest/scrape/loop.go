@@ -89,7 +89,8 @@ func (l *loop) run(key uint64) {
 	case <-time.After(wait):
 	case <-l.stop:
 		close(l.stopped)
-		if l.moved.Load() && l.cache.scrapes > 0 { // A reload has handed it the series of another loop.
+		leaves := l.moved.Load() || l.job.retired.Load()
+		if leaves && l.cache.scrapes > 0 { // A reload has handed it the series of another loop.
 			l.endSeries(time.After(time.Until(due)), time.After(time.Until(due)+l.interval), key)
 		}
 		return

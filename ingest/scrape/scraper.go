@@ -24,6 +24,7 @@ import (
 	"github.com/varve-db/varve/ingest/scrape/discoveries"
 	"github.com/varve-db/varve/internal/filesd"
 	"github.com/varve-db/varve/internal/memory"
+	"github.com/varve-db/varve/internal/sleep"
 	"github.com/varve-db/varve/series"
 )
 
@@ -69,6 +70,9 @@ type Options struct {
 	// Host decides when in its interval a target is scraped. Nodes with the same one keep the
 	// instants when they take over. The default is the machine's name.
 	Host string
+
+	// Yielding names the jobs of the Config that drop a target whose URL an added job has.
+	Yielding []string
 
 	// Refused is told what a stored scrape lost. The target is its URL without parameters. It may be nil.
 	Refused func(job, target string, lost series.Refusals)
@@ -126,7 +130,12 @@ type Scraper struct {
 	files            *filesd.Status
 	discoveryMetrics func() (*discovery.SDMetrics, error)
 
-	working []placement.Number // only Run changes it, and not during an update
+	added addedJobs
+	urls  *urlClaims
+	// otherFailures is set by CountFailures.
+	otherFailures atomic.Pointer[func(Cause) int]
+
+	working atomic.Pointer[[]placement.Number] // only Run changes it
 	initial Config
 	changes chan change
 	ended   chan struct{} // closed when Run has returned
@@ -161,7 +170,10 @@ func New(to Appender, stored storage.Queryable, config Config, o Options) *Scrap
 		refused: rate.NewLimiter(rate.Every(complaintEvery), 1),
 		changes: make(chan change), ended: make(chan struct{}),
 		newest: newNewestTable(time.Now(), o.Pool), refusals: newRefusedByTarget(), files: filesd.NewStatus(o.Registerer),
+		added: addedJobs{changed: make(chan struct{}, 1), wanted: map[string]*AddedJob{}, dirty: map[string]bool{}},
+		urls:  newURLClaims(),
 	}
+	s.working.Store(new([]placement.Number))
 	s.discoveryErrors.failed, s.discoveryErrors.second = map[*watched]discoveryError{}, o.UpdateInterval
 	s.registerFailures()
 	s.memory = &reused{room: newRoom(o.Pool, o.Memory)}
@@ -250,6 +262,10 @@ func (s *Scraper) Run(ctx context.Context) error {
 			if running != nil && s.jobErrors.unbuilt() { // a certificate may have been mounted since
 				running.update(running.sets)
 			}
+		case <-s.added.changed:
+			s.followAdded(ctx, wanted, active)
+		case <-s.urls.changed:
+			running.updateYielding() // Only the jobs of a session claim URLs.
 		case <-sweep.C:
 			s.sweep()
 		case <-view.Changed:
@@ -275,12 +291,15 @@ func (s *Scraper) share() <-chan struct{} {
 		return nil
 	}
 	working, changed := s.options.Working()
-	if slices.Equal(working, s.working) {
+	if slices.Equal(working, *s.working.Load()) {
 		return changed
 	}
-	s.working = working
+	s.working.Store(&working)
 	if running := s.live.Load(); running != nil {
 		s.newest.forget(time.Now()) // another shard may have scraped a target that comes back
+		for _, r := range running.added.Load().list() {
+			sleep.Wake(r.wake)
+		}
 		running.update(running.sets)
 	}
 	return changed
@@ -289,7 +308,7 @@ func (s *Scraper) share() <-chan struct{} {
 // keeps reports whether a target falls to this node's shard. Targets whose series get the same
 // labels fall to one shard, whose table keeps their samples in order.
 func (s *Scraper) keeps(target *scrape.Target, builder *labels.Builder) bool {
-	return s.options.Working == nil || placement.Pick(s.working, labels.StableHash(target.Labels(builder))) == s.options.Shard
+	return s.options.Working == nil || placement.Pick(*s.working.Load(), labels.StableHash(target.Labels(builder))) == s.options.Shard
 }
 
 // apply begins the session once there is something to scrape. active says that this node scrapes.
@@ -300,7 +319,7 @@ func (s *Scraper) apply(ctx context.Context, c Config, active bool) (err error) 
 	}
 	running := s.live.Load()
 	if running == nil {
-		if !c.scrapes() {
+		if !c.scrapes() && (!active || !s.HasAdded()) {
 			return nil
 		}
 		if running, err = s.begin(ctx); err != nil {
@@ -308,7 +327,20 @@ func (s *Scraper) apply(ctx context.Context, c Config, active bool) (err error) 
 		}
 		s.live.Store(running)
 	}
+	defer running.applyAdded(ctx, active) // They need the session's seed.
 	return running.apply(c)
+}
+
+// followAdded applies the changes of added jobs. The first of them may have to begin the session.
+func (s *Scraper) followAdded(ctx context.Context, c Config, active bool) {
+	if running := s.live.Load(); running != nil {
+		running.applyAdded(ctx, active)
+		return
+	}
+	s.added.takeChanges(false) // A session begins with all jobs.
+	if err := s.apply(ctx, c, active); err != nil {
+		s.options.Log.Error("scrape configuration not applied", "error", err)
+	}
 }
 
 // sweep forgets the series and targets that are not scraped any more.

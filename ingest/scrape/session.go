@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
@@ -34,6 +35,8 @@ type session struct {
 	failureLogs failureLogs
 	seed        uint64     // spreads the scrapes of servers with the same targets
 	sets        targetSets // the last update
+
+	added atomic.Pointer[addedSet] // nil while this node does not scrape
 
 	mu   sync.Mutex
 	jobs map[string]*scrapeJob
@@ -145,7 +148,7 @@ func (r *session) update(sets targetSets) {
 
 func (r *session) build(c *config.ScrapeConfig) {
 	r.metrics.pools.Inc()
-	job, err := newScrapeJob(r, c)
+	job, err := newScrapeJob(r, c, r.seed)
 	if err != nil {
 		r.metrics.poolsFailed.Inc()
 		r.scraper.options.Log.Error("scrape job not built", jobKey, c.JobName, "err", err)
@@ -153,6 +156,7 @@ func (r *session) build(c *config.ScrapeConfig) {
 		return
 	}
 	r.scraper.jobErrors.change(c.JobName, func(e *jobError) { e.build = "" })
+	job.failureLog.Store(r.failureLogs[c.ScrapeFailureLogFile])
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.jobs[c.JobName] = job
@@ -164,15 +168,23 @@ func (r *session) stop() {
 	for _, job := range r.jobs {
 		r.running.Go(job.stop)
 	}
+	r.stopAdded()
 	r.running.Wait()
 	r.failureLogs.close(r.scraper.options.Log)
 }
 
 // allJobs returns the jobs that run, by name. Any goroutine may call it.
 func (r *session) allJobs() map[string]*scrapeJob {
+	all := map[string]*scrapeJob{}
+	for _, runner := range r.added.Load().list() {
+		if job := runner.job.Load(); job != nil {
+			all[runner.name] = job
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return maps.Clone(r.jobs)
+	maps.Copy(all, r.jobs)
+	return all
 }
 
 // TargetsActive implements scrape.TargetsGatherer. Any goroutine may call it.

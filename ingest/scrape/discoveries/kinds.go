@@ -40,3 +40,9 @@ func keys(names []string) (list []string) {
 	slices.Sort(list)
 	return list
 }
+
+// Cluster says how to reach a Kubernetes cluster. Its methods need a build with HasKubernetes.
+type Cluster struct {
+	Kubeconfig string // empty: the pod's service account
+	UserAgent  string
+}
