@@ -31,6 +31,7 @@
 // memory.go counts what rules take, and fails those that do not fit. written.go keeps their series small.
 // full.go keeps alerts firing on a full disk.
 // targets.go, collector.go and kubernetes.go do for the built-in alerts what PromQL cannot. retire.go retires a host.
+// objects.go takes the PrometheusRules of Kubernetes, which count as rule files.
 // regions.go decides which region sends an alert.
 // peers.go has recordings wait for the samples of other regions.
 package rules

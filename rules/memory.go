@@ -131,7 +131,7 @@ func (g *Group) resize(pinned, alerts int64) {
 	g.pin(pinned - g.held.pinned)
 	g.share(-g.held.alerts)
 	if g.definition != nil {
-		g.held.stored = g.definition.Stored
+		g.held.stored = g.definition.Bounded()
 	}
 	g.share(alerts)
 }

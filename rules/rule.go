@@ -81,7 +81,7 @@ func newRules(d *definition.Group) []*rule {
 		if text.Alert == "" {
 			r.recording = &recording{RecordingRule: promrules.NewRecordingRule(r.name, noExpression, r.labels)}
 		} else {
-			r.alerting = newAlerting(text, r.labels, d.Stored)
+			r.alerting = newAlerting(text, r.labels, d.Bounded())
 			r.fingerprint = fingerprint(r)
 			r.inputs.Unnamed = r.inputs.Unnamed || r.alerting.queries()
 		}

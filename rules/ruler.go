@@ -31,11 +31,13 @@ type Ruler struct {
 	leases    atomic.Uint64 // counts those that were granted
 
 	mu      sleep.Mutex
-	files   map[string]file // by path
+	files   map[string]file // by path, and the PrometheusRules by source
 	leading *leadership     // nil: this node does not evaluate
 	ledIn   uint64          // the term of the last leadership
 	lastDue DueRounds       // at its end
 	stopped bool
+	// objectsAwaited says that files may lack some PrometheusRules.
+	objectsAwaited bool
 }
 
 // leadership is what a node holds during one term as the leader, while the same shards share the
@@ -208,7 +210,7 @@ func (r *Ruler) reconcileLocked() {
 	}
 	for id := range l.alerts {
 		// The alerts of a broken source wait for its repair. Nobody knows that they are over.
-		if f, _ := r.fileLocked(id); f.err == nil && l.stored[id].err == nil {
+		if f, _ := r.fileLocked(id); f.err == nil && l.stored[id].err == nil && !r.awaitsLocked(id) {
 			wanted[id] = nil
 		}
 	}

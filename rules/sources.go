@@ -22,6 +22,8 @@ type file struct {
 	text   []byte // of a broken file; nil if it could not be read
 	// ignored is a part that is not read. It is reported like err, but the groups are those of the present text.
 	ignored error
+	// object marks a PrometheusRule, which SetObjects has given.
+	object bool
 }
 
 // mayDefine reports whether a broken file may hold a rule of this name.
@@ -48,7 +50,7 @@ func (r *Ruler) Apply(s Settings) error {
 	defer r.mu.Unlock()
 	files := make(map[string]file, len(read))
 	for _, f := range read {
-		loaded := file{f.Groups, errors.Join(f.Errors...), f.Broken, f.Ignored}
+		loaded := file{groups: f.Groups, err: errors.Join(f.Errors...), text: f.Broken, ignored: f.Ignored}
 		if loaded.err != nil {
 			loaded.groups = r.files[f.Path].groups
 			r.env.Log.Error("rule file not loaded", "file", f.Path, "last_good_in_use", len(loaded.groups) > 0, "err", loaded.err)
@@ -67,6 +69,11 @@ func (r *Ruler) Apply(s Settings) error {
 			continue
 		}
 		r.env.Log.Warn("no rule file matches a pattern of rule_files", "pattern", pattern)
+	}
+	for source, f := range r.files {
+		if f.object {
+			files[source] = f
+		}
 	}
 	starting := r.files == nil
 	r.files = files

@@ -30,6 +30,8 @@ type Group struct {
 	// Source is the path of the group's file, or its namespace if it is Stored.
 	Source string
 	Stored bool
+	// Confined marks a group of a PrometheusRule outside the trusted namespaces.
+	Confined bool
 	// Bytes is the text of a Stored group, with its aliases expanded and its labels in each rule.
 	Bytes int
 	// Inputs has an entry for each rule.
