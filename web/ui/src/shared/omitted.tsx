@@ -24,7 +24,7 @@ function Omissions({ title, list, note, error }: { title: string; list: Omission
   if (list.length === 0) return <Problem error={error} />
   return (
     <Card title={title} class="omitted">
-      <ul>{list.map((o, i) => <li key={i}><b>{visible(o.name)}</b> <span class="note">{visible(o.file)}:{o.line}</span><div>{visible(o.reason)}</div></li>)}</ul>
+      <ul>{list.map((o, i) => <li key={i}><b>{visible(o.name)}</b> {o.line > 0 && <span class="note">{visible(o.file)}:{o.line}</span>}<div>{visible(o.reason)}</div></li>)}</ul>
       <p class="note">{note}</p>
     </Card>
   )

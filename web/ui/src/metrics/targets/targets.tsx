@@ -6,6 +6,7 @@ import { get, type Labels, type Target } from '../../shared/api'
 import { Dropped } from './dropped'
 import { count, formatNumber, visible } from '../../shared/format'
 import { Listing } from '../../shared/listing'
+import { Monitors, useMonitors } from './monitors'
 import { OmittedJobs } from '../../shared/omitted'
 import { Card, Facts, Problem, useData, Warnings } from '../../shared/parts'
 import { masked, pair, TargetRow } from './relabelling'
@@ -60,23 +61,26 @@ export function TargetsPage({ route }: { route: Route }) {
   }
   const active = usePolled('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
   const listed = useData('jobs', (signal) => get<{ jobs: Job[] }>('targets/dropped', {}, signal), 5000)
+  const monitors = useMonitors()
   const foreign = scrapesOf(useAccess().data)
   const all = active.data?.activeTargets ?? []
   const jobs = listed.data?.jobs ?? []
   const job = jobs.length === 1 && filters.job === '' ? jobs[0] : jobs.find((j) => j.scrapePool === filters.job)
   const ofJob = filters.job === '' ? all : all.filter((t) => t.scrapePool === filters.job)
+  const reasons = new Map(monitors.data?.objects.flatMap((m) => (m.jobs ?? []).map((j) => [j.scrapePool, j.reason] as const)))
   const of = (h: string) => count(all.filter((t) => t.health === h).length)
   return (
     <>
       {active.stale}
-      <Problem error={active.error ?? listed.error} />
+      <Problem error={active.error ?? listed.error ?? monitors.error} />
       <Warnings all={active.warnings} />
       <Facts rows={[
         ['Targets', count(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')],
         ['Dropped', count(jobs.reduce((sum, j) => sum + j.dropped, 0))], ['With refused samples', count(all.filter((t) => t.refusedSamples).length)],
       ]} />
       <OmittedJobs />
-      {active.data && jobs.length > 0 && <Jobs jobs={jobs} targets={all} current={filters.job} />}
+      {monitors.data && filters.job === '' && <Monitors {...monitors.data} />}
+      {active.data && jobs.length > 0 && <Jobs jobs={jobs} targets={all} current={filters.job} reasons={reasons} />}
       {listed.data && filters.job !== '' && !job && <p class="warning">There is no job {visible(filters.job)}.</p>}
       {active.data && listed.data && jobs.length + all.length === 0 && (
         <Card title="Targets">
@@ -93,8 +97,8 @@ export function TargetsPage({ route }: { route: Route }) {
   )
 }
 
-// Jobs lists every job, first those that scrape nothing or have targets that are down.
-function Jobs({ jobs, targets, current }: { jobs: Job[]; targets: Scraped[]; current: string }) {
+// Jobs lists every job, first those that scrape nothing or have targets that are down. Reasons are those of the monitors' jobs.
+function Jobs({ jobs, targets, current, reasons }: { jobs: Job[]; targets: Scraped[]; current: string; reasons: Map<string, string | undefined> }) {
   const byJob = new Map(jobs.map((j) => [j.scrapePool, { ...j, active: 0, down: 0 }]))
   for (const t of targets) {
     const row = byJob.get(t.scrapePool)
@@ -106,7 +110,7 @@ function Jobs({ jobs, targets, current }: { jobs: Job[]; targets: Scraped[]; cur
   const address = (job: string) => formatRoute('targets', new URLSearchParams({ job }))
   const link = (job: string) => <a href={address(job)} aria-current={job === current ? 'true' : undefined}>{visible(job)}</a>
   const remark = (r: Job & { active: number }) => {
-    if (r.active > 0) return ''
+    if (r.active > 0 || reasons.has(r.scrapePool)) return reasons.get(r.scrapePool) ?? ''
     if (r.dropped === 0) return 'Discovery has found no valid target.'
     return <>Relabeling leaves no target. {r.scrapePool !== current && <a href={address(r.scrapePool)}>See why</a>}</>
   }
