@@ -133,7 +133,7 @@ func assembleSamples(ctx context.Context, b *base, later *circles) sampleParts {
 	all := slices.Concat(part.List{listing}, sharing, part.List{
 		ruler.part(), alerts.part(b, ruler, keeper), samplesPart(b, writes, space, ruler, queries),
 		writes.pairs.part(), routerPart(writes.appender.router), watchPart(b, outages, keeper, ruler, peers),
-		writes.pairs.appender.clock.part(),
+		writes.pairs.appender.clock.part(), monitorsPart(b, writes, ruler),
 		queries.part(deleting), catchUpPart(b, catchUp), recording, pressurePart(b), archived.part(), archived.auditPart(), space.part(),
 	})
 	return sampleParts{

@@ -66,7 +66,8 @@ func noLeaderJob(b *base, alerts *alerting, outages *outage.Watch, keeper *gaps.
 // period as a gap. Without scrape jobs it records nothing, because clients that push samples send them again.
 func recordVacancies(ctx context.Context, b *base, keeper *gaps.Keeper) {
 	for sleep.For(ctx, time.Second) {
-		if from, to, ok := b.common.TakeVacancy(); ok && len(b.node.Config().Scrape.Jobs.JobNames()) > 0 {
+		from, to, ok := b.common.TakeVacancy()
+		if ok && (len(b.node.Config().Scrape.Jobs.JobNames()) > 0 || b.config.Monitors.Enabled) {
 			keeper.NoLeader(from, to)
 		}
 	}

@@ -439,6 +439,12 @@ paths:
         - {name: rule, in: query, schema: {type: integer}, description: 'Only the targets that this rule dropped, counted from 1.'}
         - {name: limit, in: query, schema: {type: integer, default: 50, maximum: 1000}}
       responses: *object
+  /api/v1/targets/monitors:
+    get:
+      tags: [status]
+      summary: Every ServiceMonitor, PodMonitor and PrometheusRule, with its targets, the reason why it has none, or its refusal
+      x-example: 'curl http://127.0.0.1:7480/api/v1/targets/monitors'
+      responses: *object
   /api/v1/targets/relabel_steps:
     get: &relabelsteps
       tags: [status]
@@ -542,7 +548,7 @@ paths:
         description: One dashboard in the classic schema or in v2, by itself or in a ConfigMap.
         content: {application/json: {schema: {type: object}}, application/yaml: {schema: {type: string}}}
       responses:
-        '200': {description: 'name, action (created, updated, unchanged or replaced), dry_run, the counts panels, kept, changed and left_out, and notes with kind, subject, title, section and reason.'}
+        '200': {description: 'name, action (created, updated, unchanged or replaced), renamed_from if a new title has renamed the dashboard, dry_run, the counts panels, kept, changed and left_out, and notes with kind, subject, title, section and reason.'}
         '400': {description: 'The file is no Grafana dashboard, exceeds a limit, or has no panel that Varve can show.'}
         '409': {description: 'The name belongs to another dashboard, or to one that was edited in Varve.'}
         '413': {description: It is larger than 8 MiB.}

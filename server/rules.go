@@ -11,11 +11,13 @@ import (
 	"github.com/prometheus/prometheus/promql"
 	"github.com/prometheus/prometheus/storage"
 
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
 	"github.com/varve-db/varve/query/reads"
 	"github.com/varve-db/varve/replica/gaps"
 	"github.com/varve-db/varve/rules"
+	"github.com/varve-db/varve/rules/definition"
 	"github.com/varve-db/varve/rules/replay"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/server/config"
@@ -83,7 +85,7 @@ func newRuling(b *base, from readable, to appender, alerts *alerting, peers rule
 }
 
 func (r *ruling) part() part.Part {
-	p := part.Part{Name: "rules", Jobs: []part.Job{{Name: "rules", Run: r.Run}}, Reload: r.apply, Findings: r.otlpNameFindings}
+	p := part.Part{Name: "rules", Jobs: []part.Job{{Name: "rules", Run: r.Run}}, Reload: r.apply, Findings: r.findings}
 	if r.node.Config().Rules.EnableAPI {
 		p.Routes = r.routes()
 	}
@@ -108,10 +110,8 @@ func (r *ruling) replayer() replay.Replayer {
 // apply reads the rule files.
 func (r *ruling) apply(c config.Config) error {
 	jobs := c.Scrape.Jobs
-	parser := c.RuleParser()
-	parser.Expression = r.engine.ParsePlain
 	err := r.Apply(rules.Settings{
-		Files: c.RuleFiles(), Parser: parser,
+		Files: c.RuleFiles(), Parser: r.parser(c),
 		Interval: jobs.EvaluationInterval(), QueryOffset: jobs.RuleQueryOffset(),
 		ExternalLabels: jobs.ExternalLabels(), ExternalURL: *r.node.externalURL(), RulesMax: c.Rules.PerTenantMax,
 		Peers: r.peers, ExpectEmptyFolders: r.node.options.Prometheus != nil,
@@ -120,6 +120,34 @@ func (r *ruling) apply(c config.Config) error {
 		return fmt.Errorf("these rule files are not loaded, and the other files are in force: %w", err)
 	}
 	return nil
+}
+
+// parser holds expressions to the limits of the rules' engine.
+func (r *ruling) parser(c config.Config) definition.Parser {
+	parser := c.RuleParser()
+	parser.Expression = r.engine.ParsePlain
+	return parser
+}
+
+func (r *ruling) findings(ctx context.Context) []health.Finding {
+	return append(r.otlpNameFindings(ctx), r.emptyVolumeFindings()...)
+}
+
+// emptyVolumeFindings names the mounted ConfigMaps without rule files. The Prometheus Operator mounts spare ones on purpose.
+func (r *ruling) emptyVolumeFindings() []health.Finding {
+	empty := definition.EmptyVolumes(r.node.Config().Scrape.Jobs.RuleFiles())
+	if len(empty) == 0 || r.node.options.Prometheus != nil {
+		return nil
+	}
+	finding := health.Finding{
+		Part: "alerts", Kind: "rules-missing", Severity: health.Warning,
+		Text:   "A mounted directory of rule files is empty, so its ConfigMap may be missing.",
+		Advice: "Create the ConfigMap in the namespace of Varve, or do not mount it. See docs/operating/TROUBLESHOOTING.md#rules-fail-or-are-late",
+	}
+	for _, folder := range empty {
+		finding.Details = append(finding.Details, health.Detail{Text: folder})
+	}
+	return []health.Finding{finding}
 }
 
 // ruleBackend counts results as the tenant's samples. The database holds them to the tenant's

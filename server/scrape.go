@@ -58,6 +58,7 @@ func newScraper(b *base, to *relabel.Relabeler, unchanged appender, stored *samp
 			TypeAndUnitLabels: b.config.Ingest.TypeAndUnitLabels, SynthesizeStarts: b.config.Scrape.SynthesizeStarts,
 			ExtraMetrics: b.config.Scrape.ExtraMetrics, PreferProtobuf: b.config.Scrape.PreferProtobuf,
 		},
+		Yielding: b.config.Monitors.Yielding(),
 		// Targets and firewalls recognize a scrape by the first name.
 		UserAgent: "Prometheus/" + api.PrometheusVersion + " Varve/" + n.options.Build.Version,
 		Marks: func() scrape.Appender {

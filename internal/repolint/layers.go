@@ -206,6 +206,7 @@ var reserved = slices.Concat(halves, []guard{
 	{path: "server/member/membertest", tests: true, why: "a grow forms shards through shard/control"},
 	{path: "query/changes/fleettest", users: []string{"query/changes/fleettest"}, tests: true, why: "it generates incidents for tests"},
 	{path: "internal/s3test", tests: true, why: "it is an S3 server for tests"},
+	{path: "internal/kubefake", users: []string{"internal/kubefake"}, tests: true, why: "it is an API server for tests"},
 	{path: "internal/kubetest", users: []string{"internal/kubetest"}, tests: true, why: "it holds recordings for tests"},
 	{path: "kv/kvtest", tests: true, why: "the conformance suite is for tests"},
 	{path: "github.com/cockroachdb/pebble/v2", users: []string{"kv/pebblekv", "internal/fault", "cluster/sim"}, tests: true,

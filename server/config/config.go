@@ -27,6 +27,7 @@ type Config struct {
 	Ingest     Ingest
 	OTLP       OTLP
 	Scrape     Scrape
+	Monitors   Monitors
 	Rules      Rules
 	SelfScrape SelfScrape
 	Tenants    Tenants
@@ -74,6 +75,7 @@ func (c Config) SeenBy(id series.TenantID) Config {
 		c.File, c.Storage.Path, c.Web.ConfigFile = "", "", ""
 		c.Backup.To, c.Archive.To = "", ""
 		c.Cluster.Region.Tenants = ""
+		c.Monitors = Monitors{}
 	}
 	return c
 }

@@ -26,7 +26,7 @@ func (c *Config) sections() []section {
 	return []section{
 		&c.Storage, &c.Retention, &c.Downsample, &c.Backup, &c.Archive,
 		&c.HTTP, &c.Web, &c.Pages, &c.Query, &c.Query.Usage, &c.Ingest, &c.Ingest.HA,
-		&c.OTLP, &c.Scrape, &c.Scrape.Forward, &c.Rules, &c.Alertmanager, &c.KV, &c.Blobs, &c.Hot, &c.Topics, &c.Redis,
+		&c.OTLP, &c.Scrape, &c.Scrape.Forward, &c.Monitors, &c.Rules, &c.Alertmanager, &c.KV, &c.Blobs, &c.Hot, &c.Topics, &c.Redis,
 		&c.Etcd, &c.Documents, &c.Mongo, &c.SelfScrape, &c.Tenants, &c.Cluster, &c.Cluster.Region, &c.Log,
 	}
 }

@@ -33,7 +33,7 @@ var localNames = []string{
 	"cluster.join", "cluster.listen", "cluster.name", "cluster.address", "cluster.copy-rate",
 	autoReloadSetting, autoReloadIntervalSetting, "forward.max-queue-bytes", "cluster.spare", "cluster.zone", "cluster.shard",
 	"cluster.secret-file", "cluster.cert-file", "cluster.key-file", "cluster.ca-file",
-	"archive.cache-bytes", "storage.log-compression",
+	"archive.cache-bytes", "storage.log-compression", kubeconfigSetting,
 	"region.listen", "region.secret-file", "region.cert-file", "region.key-file", "region.ca-file",
 }
 

@@ -15,6 +15,8 @@ var advice = map[string]string{
 		"See docs/metrics/ALERTS.md#an-alert-does-not-arrive",
 	"targets-down": "Start each target, or correct its address. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
 	"jobs-fail":    "Correct the service discovery and the relabeling of these jobs. See docs/operating/TROUBLESHOOTING.md#a-target-is-down-or-missing",
+	"monitors-refused": "Correct the field that each object's refusal names. " +
+		"See docs/metrics/KUBERNETES-MONITORS.md#why-a-target-is-missing",
 	"hosts-disappeared": "Start each host, or run varve hosts retire NAME. Give each sender its own label agent. " +
 		"See docs/metrics/HOSTS.md#a-host-has-disappeared",
 	"writes-unknown":   "Check self-scrape.interval and the log, unless the server has just started.",

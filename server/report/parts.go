@@ -114,14 +114,15 @@ func (l *line) targets(ctx context.Context) {
 	if waiting := len(data.ActiveTargets) - states["up"] - states["down"]; waiting > 0 {
 		l.say(unscraped, "too-early", "%s not scraped yet", readable.Count(waiting))
 	}
-	l.idleJobs(ctx, scraped)
+	l.idleJobs(ctx, scraped, l.monitors(ctx))
 }
 
 // idleJobs names the jobs without targets. They have no series up, so no alert tells of them.
-func (l *line) idleJobs(ctx context.Context, scraped map[string]bool) {
+// The jobs of monitors are listed with their reasons already.
+func (l *line) idleJobs(ctx context.Context, scraped, ofMonitors map[string]bool) {
 	var data struct{ ScrapePools []string }
 	l.read(ctx, "the jobs", "scrape_pools", &data)
-	idle := slices.DeleteFunc(data.ScrapePools, func(job string) bool { return scraped[job] })
+	idle := slices.DeleteFunc(data.ScrapePools, func(job string) bool { return scraped[job] || ofMonitors[job] })
 	severity := health.OK
 	if len(scraped) == 0 {
 		severity = health.Warning
