@@ -7,9 +7,9 @@
 //
 // Above: the server's watch of these objects. Below: Prometheus's config and relabel, internal/regexlimit.
 // Concurrency: everything may be called together. Translate does not keep or change its arguments.
-// Read translate.go first, then job.go and steps.go, which build a job, and rules.go.
+// Read translate.go first, then job.go and steps.go (with selector.go), which build a job, and rules.go.
 // confine.go and growth.go have the guards of a job. explain.go says why a job has no target.
 // spec.go lists the supported fields, and decode.go refuses the others.
 //
-// The module e2e/operator runs the Operator's own generator, and writes testdata/oracle.jsonl.gz.
+// The module e2e/operator runs the Operator's own generator, and writes testdata/oracle.json.zst.
 package operator

@@ -129,7 +129,8 @@ func (m *monitor) findDiscoveries() error {
 func (m *monitor) namespaces() ([]string, error) {
 	selector := m.spec.NamespaceSelector
 	if selector.Any && !m.policy.Trusted {
-		return nil, refuse("spec.namespaceSelector.any", "selects other namespaces: %s", needsTrust)
+		return nil, refuse("spec.namespaceSelector.any",
+			"selects other namespaces: %s, so remove it to select %s", needsTrust, quote(m.Namespace))
 	}
 	if selector.Any {
 		return []string{""}, nil
