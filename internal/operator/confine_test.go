@@ -39,6 +39,7 @@ func TestGuardsRefuse(t *testing.T) {
 		{ServiceMonitor, "spec.endpoints", "endpoints: [" + repeated(101, "{}") + "]", "endpoints: [" + repeated(100, "{}") + "]"},
 		{PodMonitor, "spec.selector",
 			"selector: {matchExpressions: [" + repeated(201, term) + "]}", "selector: {matchExpressions: [" + repeated(200, term) + "]}"},
+		{PodMonitor, "spec", "jobLabel: " + strings.Repeat("a", 129<<10), "jobLabel: " + strings.Repeat("a", 127<<10)},
 		{ServiceMonitor, "spec.targetLabels", "targetLabels: [" + repeated(201, "a") + "]", "targetLabels: [" + repeated(200, "a") + "]"},
 		{PodMonitor, "spec.podTargetLabels", "podTargetLabels: [" + repeated(201, "a") + "]", "podTargetLabels: [" + repeated(200, "a") + "]"},
 		{ServiceMonitor, relabels, relabelings(repeated(201, "{action: keep}")), relabelings(repeated(200, "{action: keep}"))},

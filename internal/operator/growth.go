@@ -11,6 +11,8 @@ import (
 // Relabeling runs for each target and each new series, and no budget of memory covers it. Thirty rules that each
 // double a label would need gigabytes. So a confined monitor is refused by a bound on what its rules can produce.
 const (
+	// specBytesMax bounds a monitor's text, parts of which each job and each target repeat.
+	specBytesMax = 128 << 10
 	// termsMax bounds each list that becomes rules of a job.
 	termsMax = 200
 	// labelMapsMax bounds the labelmap rules of one list. Each can double the number of labels.
@@ -21,11 +23,13 @@ const (
 	inputBytes = 100
 )
 
-// checkSize bounds the lists of a confined monitor that become rules of each job.
-func (m *monitor) checkSize() error {
+// checkSize bounds the text of a confined monitor, and its lists that become rules of each job.
+func (m *monitor) checkSize(specBytes int) error {
 	const tooLong = "has more than %d entries: %s"
 	switch {
 	case m.policy.Trusted:
+	case specBytes > specBytesMax:
+		return refuse("spec", "has more than %d KiB: %s", specBytesMax>>10, needsTrust)
 	case len(m.spec.Selector.MatchLabels)+len(m.spec.Selector.MatchExpressions) > termsMax:
 		return refuse("spec.selector", tooLong, termsMax, needsTrust)
 	case len(m.spec.TargetLabels) > termsMax:

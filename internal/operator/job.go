@@ -81,7 +81,7 @@ func (r *Result) addJobs(text json.RawMessage) error {
 	}
 	endpoints := slices.Concat(m.spec.Endpoints, m.spec.PodEndpoints)
 	r.Usage.Jobs = len(endpoints)
-	if err := cmp.Or(r.Fits(Usage{}), m.checkSize(), m.findDiscoveries()); err != nil {
+	if err := cmp.Or(r.Fits(Usage{}), m.checkSize(len(text)), m.findDiscoveries()); err != nil {
 		return err
 	}
 	if err := m.findSelection(); err != nil {
