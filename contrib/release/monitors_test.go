@@ -3,6 +3,7 @@
 package main
 
 import (
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,6 +45,16 @@ func TestChartTrustsItsOwnNamespace(t *testing.T) {
 		if _, enabled := flags["enabled"]; enabled != (want != "") || flags["trusted-namespaces"] != want {
 			t.Errorf("%q: the flags are %v", monitors, flags)
 		}
+	}
+}
+
+func TestChartsFlagsForMonitorsPassCheckConfig(t *testing.T) {
+	t.Parallel()
+	out, err := runCheck(t, monitorsOn+"serviceMonitor: {enabled: true}")
+	// A binary without the discovery knows the flags too, and names the tag that it lacks.
+	hasDiscovery := regexp.MustCompile(`sd_(all|kubernetes)`).MatchString(os.Getenv("RELEASE_TAGS"))
+	if (err == nil) != hasDiscovery || err != nil && !strings.Contains(out, "sd_kubernetes") {
+		t.Errorf("got %v: %s", err, out)
 	}
 }
 
