@@ -55,7 +55,8 @@ func (h Handler) Import(who Caller, in Import) (Outcome, *api.Refusal) {
 	defer cancel()
 	done, err := h.Store.importView(wait, e, in)
 	if err == nil && !in.DryRun {
-		h.Log.Info("view imported", "tenant", who.TenantName, "view", e.Name, "action", done.Action, "renamed_from", done.RenamedFrom, "user", e.Author)
+		h.Log.Info("view imported", "tenant", who.TenantName, "view", e.Name, "action", done.Action,
+			"renamed_from", done.RenamedFrom, "user", e.Author)
 	}
 	return done, refusalFor(err)
 }
