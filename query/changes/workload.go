@@ -313,14 +313,10 @@ func (s *search) leadWithWorkload() {
 		return
 	}
 	own := slices.Clone(w.reasons)
-	precedes := func(f *Finding) bool {
-		// A namespace has many rollouts. Only one with the full score began just before the change, and in its pods.
-		return w.owns(f) && f.Score > 0 || w.isNamespace() && w.inNamespace(f) && f.Score == 1
-	}
 	// The rollout comes after the first reason. It counts only if there is a reason, or if the expression really
 	// changed (s.fault).
-	if i := slices.IndexFunc(r.Rollouts, precedes); i >= 0 && (len(own) > 0 || s.fault()) {
-		own = slices.Insert(own, min(len(own), 1), r.Rollouts[i])
+	if rollout := w.precedingRollout(r.Rollouts); rollout != nil && (len(own) > 0 || s.fault()) {
+		own = slices.Insert(own, min(len(own), 1), rollout)
 	}
 	if len(own) == 0 {
 		return
@@ -330,4 +326,19 @@ func (s *search) leadWithWorkload() {
 		return list[:min(len(list), most)]
 	}
 	r.Leads, r.Findings = afterOwn(r.Leads, leadsMax), afterOwn(r.Findings, min(leadsMax, s.request.Limit))
+}
+
+// precedingRollout returns the rollout that may have caused the change, or nil. The rollouts come with the best first.
+func (w *workload) precedingRollout(rollouts []*Finding) (latest *Finding) {
+	for _, f := range rollouts {
+		if w.owns(f) && f.Score > 0 {
+			return f
+		}
+		// A namespace has many rollouts. Those with the full score began shortly before the change, and in its pods.
+		isSuspect := w.isNamespace() && w.inNamespace(f) && f.Score == 1
+		if isSuspect && (latest == nil || f.Rollout.From > latest.Rollout.From) {
+			latest = f
+		}
+	}
+	return latest
 }

@@ -130,6 +130,19 @@ func (s *store) addRequests(failing string) {
 func TestATeamsAlertLeadsWithItsRollout(t *testing.T) {
 	s := recordedStore(t, kubetest.Incident)
 	s.addRequests("web-f89cfc86b-")
+	// A neighbour has had a harmless rollout a few minutes earlier.
+	var times []int64
+	for at := recordedTime(13, 36); at.Before(recordedTime(14, 0)); at = at.Add(30 * time.Second) {
+		times = append(times, at.Unix())
+	}
+	for pod, isNew := range map[string]bool{"api-5d9c7b6f4-a": false, "api-6f8b4c7d9-b": true} {
+		life := slices.DeleteFunc(slices.Clone(times), func(at int64) bool { return isNew != (at >= recordedTime(13, 48).Unix()) })
+		s.add(labels.FromStrings("__name__", "requests_total", "job", "kubernetes-pods", "namespace", "shop", "pod", pod, "code", "200"),
+			life, func(i int) float64 { return 30 * float64(i) })
+		s.add(labels.FromStrings("__name__", "kube_pod_owner", "job", "kube-state-metrics", "namespace", "shop", "pod", pod,
+			"owner_kind", "ReplicaSet", "owner_name", pod[:len(pod)-2]), life, func(int) float64 { return 1 })
+	}
+	s.commit()
 	for _, selection := range []string{`namespace="shop"`, `namespace=~"shop|absent"`, `namespace="shop",pod=~".+-.+"`} {
 		text := fmt.Sprintf(`sum(rate(requests_total{%s,code="500"}[2m])) / sum(rate(requests_total{%[1]s}[2m])) > 0.05`, selection)
 		report, err := s.find(Request{Query: text, Start: recordedTime(13, 55), End: recordedTime(13, 58)})
@@ -138,6 +151,9 @@ func TestATeamsAlertLeadsWithItsRollout(t *testing.T) {
 		}
 		if len(report.Findings) == 0 || !strings.HasPrefix(report.Findings[0].Sentence, "The rollout of web started 2 pods") {
 			t.Errorf("%s: the rollout does not lead:%s", selection, describe(report))
+		}
+		if len(report.Rollouts) < 2 {
+			t.Errorf("%s: the neighbour's rollout is not listed", selection)
 		}
 		for _, f := range report.Leads {
 			if strings.HasPrefix(f.Metric, "apiserver_") || strings.HasPrefix(f.Metric, "varve_") {
