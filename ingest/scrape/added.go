@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/prometheus/config"
 	"github.com/prometheus/prometheus/discovery"
@@ -27,6 +28,8 @@ type AddedJob struct {
 	Config *config.ScrapeConfig
 	// Discoveries find its targets. All added jobs share the discovery of one key.
 	Discoveries map[string]discovery.Config
+	// Evidence has further discoveries, whose groups only Guard gets.
+	Evidence map[string]discovery.Config
 	// Guard returns a check of the relabeled targets of groups. A target that fails it is not scraped.
 	Guard func(groups []*targetgroup.Group) func(target labels.Labels) error
 	// Explain says why groups give the job no target. It also gets the groups that have only labels.
@@ -132,12 +135,26 @@ func (r *session) applyAdded(ctx context.Context, active bool) {
 	}
 }
 
+// lastScrapeUpdates is after how many UpdateIntervals stopAdded cuts the running scrapes off.
+const lastScrapeUpdates = 10
+
 // stopAdded ends all added jobs without stale markers, and waits for their last scrapes.
 func (r *session) stopAdded() {
-	if set := r.added.Swap(nil); set != nil {
-		set.cancel()
-		set.running.Wait()
+	set := r.added.Swap(nil)
+	if set == nil {
+		return
 	}
+	set.cancel()
+	// Any team may give its job a timeout of hours, for which neither a stop nor the next term shall wait.
+	cut := time.AfterFunc(lastScrapeUpdates*r.scraper.options.UpdateInterval, func() {
+		for _, runner := range set.list() {
+			if job := runner.job.Load(); job != nil {
+				job.cancel()
+			}
+		}
+	})
+	defer cut.Stop()
+	set.running.Wait()
 }
 
 // assign hands a job, or nil, to the runner of its name.
@@ -154,21 +171,28 @@ func (a *addedSet) assign(name string, job *AddedJob) {
 		a.runners[name] = r
 		defer a.running.Go(r.run) // once it has its order
 	}
-	for _, d := range r.order.Load().discoveries {
+	for _, d := range r.order.Load().all() {
 		d.unsubscribe(r.wake)
 	}
 	next := &order{job: job, seed: a.session.seed}
 	if job != nil {
-		for _, key := range slices.Sorted(maps.Keys(job.Discoveries)) {
-			if a.shared[key] == nil {
-				a.shared[key] = a.startDiscovery(key, job.Discoveries[key])
-			}
-			a.shared[key].subscribe(r.wake)
-			next.discoveries = append(next.discoveries, a.shared[key])
-		}
+		next.discoveries = a.subscribe(r, job.Discoveries)
+		next.evidence = a.subscribe(r, job.Evidence)
 	}
 	r.order.Store(next)
 	sleep.Wake(r.wake)
+}
+
+// subscribe has discoveries wake a runner, and starts those that do not run yet.
+func (a *addedSet) subscribe(r *runner, configs map[string]discovery.Config) (all []*sharedDiscovery) {
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		if a.shared[key] == nil {
+			a.shared[key] = a.startDiscovery(key, configs[key])
+		}
+		a.shared[key].subscribe(r.wake)
+		all = append(all, a.shared[key])
+	}
+	return all
 }
 
 // release forgets a runner whose job is removed, and reports false if the job has come back meanwhile.

@@ -42,7 +42,7 @@ func newStepped(t *testing.T, limit int64, to Appender, numbers func() Numbers) 
 	r := &session{scraper: New(to, nil, c, Options{Pool: s.pool, Memory: s.running, Numbers: numbers})}
 	r.scraper.jobErrors.configure(c)
 	r.metrics = newTargetMetrics(r.scraper.options.Registerer, r)
-	if s.scrapeJob, err = newScrapeJob(r, c.loaded.ScrapeConfigs[0]); err != nil {
+	if s.scrapeJob, err = newScrapeJob(r, c.loaded.ScrapeConfigs[0], 0); err != nil {
 		t.Fatal(err)
 	}
 	s.settings.clients[""] = &http.Client{Transport: s}

@@ -37,7 +37,8 @@ type scrapeJob struct {
 	started  sync.WaitGroup // its loops, until they have written their stale markers
 
 	// added is nil for a job of the Config.
-	added *AddedJob
+	added    *AddedJob
+	evidence []*targetgroup.Group // of AddedJob.Evidence
 	// barren has the groups of an added job of which its settings drop every target. Most groups of a namespace
 	// belong to other monitors, and would be relabeled again whenever any pod changes.
 	barren map[*targetgroup.Group]bool
@@ -117,7 +118,7 @@ func (j *scrapeJob) relabel(groups []*targetgroup.Group) map[uint64]discovered {
 	left := &dropped{config: c}
 	admit := func(labels.Labels) error { return nil }
 	if j.added != nil {
-		admit = j.added.Guard(groups)
+		admit = j.added.Guard(slices.Concat(groups, j.evidence))
 	}
 	for _, group := range groups {
 		before, known := left.count, j.barren[group]

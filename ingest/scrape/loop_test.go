@@ -68,7 +68,7 @@ func newFeeder(t testing.TB, targets int) *feeder {
 	}
 	r := &session{scraper: s}
 	r.metrics = newTargetMetrics(s.options.Registerer, r)
-	j, err := newScrapeJob(r, c.loaded.ScrapeConfigs[0])
+	j, err := newScrapeJob(r, c.loaded.ScrapeConfigs[0], 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package scrape
 import (
 	"context"
 	"reflect"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,7 @@ type runner struct {
 type order struct {
 	job         *AddedJob
 	discoveries []*sharedDiscovery
+	evidence    []*sharedDiscovery
 	seed        uint64
 }
 
@@ -75,11 +77,9 @@ func (r *runner) follow(o *order) bool {
 		result.unbuilt = "the job cannot be built: " + err.Error()
 		return false
 	}
-	var groups []*targetgroup.Group
-	for _, d := range o.discoveries {
-		groups = append(groups, d.snapshot()...)
-	}
+	groups := groupsOf(o.discoveries)
 	job.added = o.job
+	job.evidence = groupsOf(o.evidence)
 	job.update(groups)
 	result.targets = job.targets
 	result.invalid = job.dropped.Load().invalid
@@ -107,8 +107,8 @@ func (r *runner) retire() {
 		return
 	}
 	job.retired.Store(true)
-	job.stopLoops()
 	detach := context.AfterFunc(r.set.ctx, job.cancel)
+	job.stopLoops()
 	r.set.running.Go(func() {
 		job.started.Wait()
 		detach()
@@ -116,9 +116,18 @@ func (r *runner) retire() {
 	})
 }
 
+func groupsOf(discoveries []*sharedDiscovery) (groups []*targetgroup.Group) {
+	for _, d := range discoveries {
+		groups = append(groups, d.snapshot()...)
+	}
+	return groups
+}
+
+func (o *order) all() []*sharedDiscovery { return slices.Concat(o.discoveries, o.evidence) }
+
 // settled reports whether all discoveries have had the time to list their targets.
 func (o *order) settled() bool {
-	for _, d := range o.discoveries {
+	for _, d := range o.all() {
 		if time.Now().Before(d.settles) {
 			return false
 		}
@@ -138,7 +147,7 @@ func (r *runner) failures() (all []Failure) {
 		add(CauseJob, result.unbuilt)
 		add(CauseTarget, result.invalid)
 	}
-	for _, d := range o.discoveries {
+	for _, d := range o.all() {
 		if text := d.failure(); text != "" {
 			add(CauseDiscovery, text)
 			break

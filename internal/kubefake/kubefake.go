@@ -120,7 +120,8 @@ func kinds() map[string][2]string {
 	return map[string][2]string{
 		"pods": {"v1", "Pod"}, "services": {"v1", "Service"}, "endpoints": {"v1", "Endpoints"},
 		"endpointslices":  {"discovery.k8s.io/v1", "EndpointSlice"},
-		"servicemonitors": {operator, "ServiceMonitor"}, "podmonitors": {operator, "PodMonitor"}, "prometheusrules": {operator, "PrometheusRule"},
+		"servicemonitors": {operator, "ServiceMonitor"}, "podmonitors": {operator, "PodMonitor"},
+		"prometheusrules": {operator, "PrometheusRule"},
 	}
 }
 

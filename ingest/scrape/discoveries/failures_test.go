@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/internal/kubefake"
 )
 
 // scrapeRoles starts a job for each role, which is named after it.
@@ -34,38 +34,34 @@ func await(t *testing.T, scraper *scrape.Scraper, what string, done func([]scrap
 
 func TestADiscoveryWithoutRightsFails(t *testing.T) {
 	t.Parallel()
-	cluster := &apiServer{changed: make(chan struct{})}
-	cluster.forbidden.Store("Pod")
-	server := httptest.NewServer(cluster)
-	t.Cleanup(server.Close)
-	scraper := scrapeRoles(t, server.URL, "endpoints", "service") // Only the first reads pods.
+	cluster := kubefake.New(t)
+	cluster.Refuse("pods", http.StatusForbidden)
+	scraper := scrapeRoles(t, cluster.URL, "endpoints", "service") // Only the first reads pods.
 	await(t, scraper, "the refusal", func(f []scrape.Failure) bool { return len(f) > 0 })
 	await(t, scraper, "the refusal of one job, beside the permitted watches", func(f []scrape.Failure) bool {
 		refused := len(f) == 1 && f[0].Job == "endpoints" && strings.Contains(f[0].Text, "pods is forbidden")
-		return refused && f[0].Cause == scrape.CauseDiscovery && cluster.watches.Load() == 3
+		return refused && f[0].Cause == scrape.CauseDiscovery && cluster.Watches() == 3
 	})
-	cluster.forbidden.Store("") // The cluster is empty, so no update follows.
-	await(t, scraper, "the end", func(f []scrape.Failure) bool { return len(f) == 0 && cluster.watches.Load() == 4 })
+	cluster.Refuse("pods", 0) // The cluster is empty, so no update follows.
+	await(t, scraper, "the end", func(f []scrape.Failure) bool { return len(f) == 0 && cluster.Watches() == 4 })
 }
 
 func TestAnExpiredWatchIsNoFailure(t *testing.T) {
 	t.Parallel()
-	cluster := &apiServer{changed: make(chan struct{})}
-	cluster.expire.Store(1)
-	server := httptest.NewServer(cluster)
-	t.Cleanup(server.Close)
-	await(t, scrapeRoles(t, server.URL, "pod"), "a new watch", func(f []scrape.Failure) bool {
+	cluster := kubefake.New(t)
+	cluster.Expire(1)
+	await(t, scrapeRoles(t, cluster.URL, "pod"), "a new watch", func(f []scrape.Failure) bool {
 		if len(f) > 0 {
 			t.Fatal(f)
 		}
-		return cluster.watches.Load() == 1
+		return cluster.Watches() == 1
 	})
 }
 
 // The client retries a refused connection without an error.
 func TestADiscoveryFailsWhileTheAPIServerIsAway(t *testing.T) {
 	t.Parallel()
-	cluster := &apiServer{changed: make(chan struct{})}
+	cluster := kubefake.New(t)
 	address := "127.0.0.1:0"
 	start := func() *http.Server {
 		listener, err := net.Listen("tcp", address)
@@ -80,9 +76,9 @@ func TestADiscoveryFailsWhileTheAPIServerIsAway(t *testing.T) {
 	}
 	server := start()
 	scraper := scrapeRoles(t, "http://"+address, "pod")
-	await(t, scraper, "a watch", func([]scrape.Failure) bool { return cluster.watches.Load() == 1 })
+	await(t, scraper, "a watch", func([]scrape.Failure) bool { return cluster.Watches() == 1 })
 	server.Close()
 	await(t, scraper, "the failure", func(f []scrape.Failure) bool { return len(f) == 1 && strings.Contains(f[0].Text, address) })
 	start()
-	await(t, scraper, "the end", func(f []scrape.Failure) bool { return len(f) == 0 && cluster.watches.Load() == 1 })
+	await(t, scraper, "the end", func(f []scrape.Failure) bool { return len(f) == 0 && cluster.Watches() == 1 })
 }

@@ -18,40 +18,44 @@ import (
 	"github.com/prometheus/prometheus/storage"
 
 	"github.com/varve-db/varve/ingest/scrape"
+	"github.com/varve-db/varve/internal/kubefake"
 	"github.com/varve-db/varve/series"
 )
 
 // TestPodsComeAndGo scrapes by the configuration that kube-prometheus generates.
 func TestPodsComeAndGo(t *testing.T) {
-	cluster := &apiServer{changed: make(chan struct{})}
-	server := httptest.NewServer(cluster)
-	t.Cleanup(server.Close)
-	expose := func(change, service string, subsets ...string) {
-		cluster.publish(change, "Service", service, `"spec":{}`)
-		cluster.publish(change, "Endpoints", service, `"subsets":[`+strings.Join(subsets, ",")+`]`)
+	cluster := kubefake.New(t)
+	expose := func(service string, subsets ...string) {
+		cluster.Put(object("Service", service, `"spec":{}`))
+		cluster.Put(object("Endpoints", service, `"subsets":[`+strings.Join(subsets, ",")+`]`))
 	}
 	first := startPod(t, cluster, "a", "Running")
-	expose("ADDED", "node-exporter", first, startPod(t, cluster, "evicted", "Failed"))
-	expose("ADDED", "shop", startPod(t, cluster, "shop", "Running"))
-	scraper := startScraper(t, server.URL)
+	expose("node-exporter", first, startPod(t, cluster, "evicted", "Failed"))
+	expose("shop", startPod(t, cluster, "shop", "Running"))
+	scraper := startScraper(t, cluster.URL)
 	awaitPods(t, scraper, "a")
 
 	second := startPod(t, cluster, "b", "Running")
-	expose("MODIFIED", "node-exporter", first, second)
+	expose("node-exporter", first, second)
 	awaitPods(t, scraper, "a", "b")
 
-	server.CloseClientConnections() // the client has to catch up
-	cluster.publish("DELETED", "Pod", "a", `"spec":{}`)
-	expose("MODIFIED", "node-exporter", second)
+	cluster.CloseClientConnections() // the client has to catch up
+	cluster.Delete(object("Pod", "a", `"spec":{}`))
+	expose("node-exporter", second)
 	awaitPods(t, scraper, "b")
 
-	expose("DELETED", "node-exporter")
+	cluster.Delete(object("Service", "node-exporter", `"spec":{}`))
+	cluster.Delete(object("Endpoints", "node-exporter", `"subsets":[]`))
 	awaitPods(t, scraper)
+}
+
+func object(kind, name, fields string) kubefake.Object {
+	return kubefake.Object{Kind: kind, Namespace: "monitoring", Name: name, Labels: map[string]string{"app.kubernetes.io/name": name}, Fields: fields}
 }
 
 // startPod starts an exporter that wants the service account's token, and returns the pod's
 // subset of an Endpoints object.
-func startPod(t *testing.T, cluster *apiServer, name, phase string) string {
+func startPod(t *testing.T, cluster *kubefake.Server, name, phase string) string {
 	exporter := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4")
 		if r.Header.Get("Authorization") != "Bearer account" {
@@ -62,8 +66,8 @@ func startPod(t *testing.T, cluster *apiServer, name, phase string) string {
 	t.Cleanup(exporter.Close)
 	at := exporter.Listener.Addr().(*net.TCPAddr)
 	pod := fmt.Sprintf(`"spec":{"nodeName":"node-%s","containers":[{"name":"proxy","ports":[{"containerPort":%d}]}]},"status":{"podIP":%q,"phase":`, name, at.Port, at.IP)
-	cluster.publish("ADDED", "Pod", name, pod+`"Pending"}`)
-	cluster.publish("MODIFIED", "Pod", name, fmt.Sprintf("%s%q}", pod, phase))
+	cluster.Put(object("Pod", name, pod+`"Pending"}`))
+	cluster.Put(object("Pod", name, fmt.Sprintf("%s%q}", pod, phase)))
 	return fmt.Sprintf(`{"addresses":[{"ip":%q,"targetRef":{"kind":"Pod","namespace":"monitoring","name":%q}}],"ports":[{"name":"https","port":%d}]}`, at.IP, name, at.Port)
 }
 
