@@ -1,12 +1,19 @@
 package definition
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/internal/regexlimit"
 )
+
+// objectInterval is the Prometheus Operator's default for groups that name none.
+const objectInterval = model.Duration(30 * time.Second)
 
 // Object parses the rule file that a PrometheusRule has become. A confined object gets the bounds of stored groups.
 // The error is that of the first bad rule.
@@ -22,6 +29,7 @@ func (p Parser) Object(source string, file []byte, confined bool) ([]Group, erro
 	shared := 0
 	for i := range groups {
 		groups[i].Confined = confined
+		groups[i].Interval = cmp.Or(groups[i].Interval, objectInterval)
 		shared += len(groups[i].Rules) * pairBytes(groups[i].Labels)
 	}
 	if confined && shared > sharedBytesMax {
