@@ -85,7 +85,7 @@ func (s *Set) removeLocked(o *object) {
 }
 
 func (s *Set) translateLocked(v *version) (translation, error) {
-	trusted := slices.Contains(s.options.Trusted, v.Metadata.Namespace)
+	trusted := s.trusts(v.Metadata.Namespace)
 	result, err := operator.Translate(v.Kind, v.text(), operator.Policy{Trusted: trusted, Global: s.settings.Global})
 	if err != nil {
 		return translation{}, err
@@ -114,7 +114,7 @@ func (s *Set) enforceLocked(o *object, t translation) {
 	kept := map[string]bool{}
 	for _, job := range t.Jobs {
 		kept[job.Config.JobName] = true
-		s.scraper.SetAdded(job.Config.JobName, s.addedJob(job))
+		s.scraper.SetAdded(job.Config.JobName, s.addedJob(job, namespace))
 	}
 	for _, job := range o.inForce.Jobs {
 		if !kept[job.Config.JobName] {
@@ -125,17 +125,31 @@ func (s *Set) enforceLocked(o *object, t translation) {
 	s.noteRulesLocked(o)
 }
 
-func (s *Set) addedJob(job *operator.Job) *scrape.AddedJob {
-	added := &scrape.AddedJob{Config: job.Config, Guard: job.Guard, Explain: job.Explain, Discoveries: map[string]discovery.Config{}}
-	for _, d := range job.Discoveries {
-		key := string(d.Role) + "/" + d.Namespace
-		if d.Node {
-			key += "/nodes"
-		}
-		added.Discoveries[key] = s.cluster.Discovery(string(d.Role), d.Namespace, d.Node)
+func (s *Set) addedJob(job *operator.Job, namespace string) *scrape.AddedJob {
+	added := &scrape.AddedJob{Config: job.Config, Guard: job.Guard, Explain: job.Explain, Discoveries: s.discoveries(job.Discoveries...)}
+	if !s.trusts(namespace) && job.Discoveries[0].Role != podRole {
+		// The discovery of EndpointSlices reads a pod only when its slice changes. If the pod's own event
+		// comes later, the guard would not know its address until the next change.
+		added.Evidence = s.discoveries(operator.Discovery{Role: podRole, Namespace: namespace})
 	}
 	return added
 }
+
+const podRole = "pod"
+
+func (s *Set) discoveries(list ...operator.Discovery) map[string]discovery.Config {
+	byKey := map[string]discovery.Config{}
+	for _, d := range list {
+		key := d.Role + "/" + d.Namespace
+		if d.Node {
+			key += "/nodes"
+		}
+		byKey[key] = s.cluster.Discovery(d.Role, d.Namespace, d.Node)
+	}
+	return byKey
+}
+
+func (s *Set) trusts(namespace string) bool { return slices.Contains(s.options.Trusted, namespace) }
 
 func (s *Set) noteRulesLocked(o *object) {
 	if id := o.latest.id(); id.kind == operator.PrometheusRule {

@@ -55,27 +55,26 @@ type watcher struct {
 
 	client *http.Client
 	url    string
+	absent int // attempts in a row that found no such kind
 }
 
 func (w *watcher) run(ctx context.Context) {
-	for absent := 0; ; {
+	for {
 		err := w.follow(ctx)
 		pause := retryPauses * w.options.Pause
-		if !hasCode(err, http.StatusNotFound) {
-			absent = 0
-		}
 		switch {
 		case ctx.Err() != nil:
 			return
 		case hasCode(err, http.StatusNotFound):
 			w.report(Absent, "")
-			absent++
-			if absent == absentAttempts {
+			w.absent++
+			if w.absent == absentAttempts {
 				w.inbox.replace(w.kind, nil)
 			}
 		case hasCode(err, http.StatusGone): // The resource version has expired.
 			pause = w.options.Pause
 		default:
+			w.absent = 0
 			w.report(Failing, err.Error())
 		}
 		sleep.For(ctx, pause)
@@ -140,6 +139,7 @@ func (w *watcher) list(ctx context.Context) (string, error) {
 			all = append(all, &item)
 		}
 		if page.Metadata.Continue == "" {
+			w.absent = 0
 			w.inbox.replace(w.kind, all)
 			return page.Metadata.ResourceVersion, nil
 		}

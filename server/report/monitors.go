@@ -2,6 +2,7 @@ package report
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -24,11 +25,18 @@ type monitor struct {
 // monitors lists the ServiceMonitors, PodMonitors and PrometheusRules, and returns the names of their jobs.
 // A monitor without targets is no fault, since workloads scale to zero.
 func (l *line) monitors(ctx context.Context) (jobs map[string]bool) {
-	var data struct {
-		Watches []struct{ Kind, State string }
-		Objects []monitor
+	var response struct {
+		Data struct {
+			Watches []struct{ Kind, State string }
+			Objects []monitor
+		}
 	}
-	if !l.read(ctx, "the monitors", "targets/monitors", &data) || len(data.Watches) == 0 {
+	// During a rolling upgrade the leader may lack the route.
+	if err := l.get(ctx, "/api/v1/targets/monitors", &response); err != nil && !errors.Is(err, ErrNoRoute) {
+		l.fail("the monitors", err)
+	}
+	data := response.Data
+	if len(data.Watches) == 0 {
 		return nil
 	}
 	jobs = map[string]bool{}
