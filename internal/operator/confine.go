@@ -110,10 +110,12 @@ func (j *Job) Guard(groups []*targetgroup.Group) func(target labels.Labels) erro
 
 // podAddresses returns the IP addresses that the kubelets report for the discovered pods of a namespace.
 // The addresses of an EndpointSlice do not count, because whoever writes the slice chooses them.
+// Neither does that of a finished pod, because a pod of another namespace may have got it since.
 func podAddresses(groups []*targetgroup.Group, namespace string) map[netip.Addr]bool {
 	addresses := map[netip.Addr]bool{}
 	add := func(set model.LabelSet) {
-		if address, err := netip.ParseAddr(string(set[metaPodIP])); err == nil {
+		phase := set[meta+"pod_phase"]
+		if address, err := netip.ParseAddr(string(set[metaPodIP])); err == nil && phase != "Succeeded" && phase != "Failed" {
 			addresses[address] = true
 		}
 	}

@@ -154,6 +154,20 @@ func TestConfinedTargetKeepsTheAddressOfAPod(t *testing.T) {
 	}
 }
 
+func TestTheAddressOfAFinishedPodIsNotScraped(t *testing.T) {
+	groups := podGroups("198.51.100.1", "198.51.100.2")
+	groups[0].Labels[meta+"pod_phase"] = "Succeeded"
+	for endpoint, want := range map[string]int{
+		"{filterRunning: false}": 1,
+		"{relabelings: [{targetLabel: __address__, replacement: '198.51.100.1:80'}]}": 0,
+	} {
+		job := accept(t, PodMonitor, "podMetricsEndpoints: ["+endpoint+"]", confined).Jobs[0]
+		if got := describeTargets(job.Config, groups, job.Guard(groups)); len(got) != want {
+			t.Errorf("%s has the targets %q", endpoint, got)
+		}
+	}
+}
+
 func TestRelabelingCannotEscape(t *testing.T) {
 	interval := func(text string) string {
 		return "{targetLabel: __scrape_interval__, replacement: " + text + "}, {targetLabel: __scrape_timeout__, replacement: 1s}"

@@ -116,7 +116,8 @@ func TestConfinedAgreesWithTheOperator(t *testing.T) {
 		if isFixture && mustFail != (err != nil) {
 			t.Errorf("%s: %v", c.Name, err)
 		}
-		if err == nil {
+		scrapesFinished := strings.Contains(string(c.Object), `"filterRunning":false`)
+		if err == nil && !scrapesFinished {
 			withTargets += o.compareJobs(t, c, result)
 		}
 	}

@@ -58,7 +58,8 @@ func (m *monitor) setRelabeling(job *Job, path string, e endpointSpec) error {
 		return err
 	}
 	job.steps = slices.Concat(m.selection, port)
-	if onByDefault(e.FilterRunning) {
+	// The guard would refuse the address of a finished pod, and that would page.
+	if onByDefault(e.FilterRunning) || !m.policy.Trusted {
 		finished := filter(relabel.Drop, relabel.MustNewRegexp("Failed|Succeeded"), meta+"pod_phase")
 		job.steps = append(job.steps, step{rule: finished, why: allFinished})
 	}
