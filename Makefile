@@ -8,7 +8,7 @@
 #                  TAGS is given; for all systems, or TARGETS='linux/amd64 darwin/arm64'
 #   make chart-files  copy the alerts and dashboards into the chart
 #   make test-release  type-check all systems; install and run this machine's release
-#   make test-kubernetes  discovery against a fake API server
+#   make test-kubernetes  discovery and monitors against a fake API server
 #   make check     formatting, vet, house style, modules
 #   make lint      golangci-lint on code that is new or changed since .ci/lint/since;
 #                  the first time it is compiled, which takes minutes
@@ -170,6 +170,8 @@ test-release:
 test-kubernetes:
 	$(STATIC) go test -vet=off -tags sd_kubernetes ./ingest/scrape/discoveries
 	$(STATIC) go test -vet=off -tags sd_kubernetes -run "Operator|Kube|MissingKind" ./server/config
+	$(STATIC) go test -vet=off -tags sd_kubernetes ./server/monitors
+	$(STATIC) go test -vet=off -tags sd_kubernetes -run TestMonitorsAre ./server
 
 check:
 	@unformatted=$$(gofmt -l .); \
