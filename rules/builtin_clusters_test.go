@@ -75,7 +75,7 @@ func inputsOf(t *testing.T, text string) (inputs []labels.Labels) {
 			}
 		}
 		input := builder.Labels()
-		if strings.HasSuffix(input.Get(labels.MetricName), "_bucket") {
+		if strings.HasSuffix(input.Get(series.MetricName), "_bucket") {
 			inputs = append(inputs, builder.Set("le", "1").Labels())
 			input = builder.Set("le", "+Inf").Labels()
 		}
@@ -83,7 +83,7 @@ func inputsOf(t *testing.T, text string) (inputs []labels.Labels) {
 	}
 	slices.SortFunc(inputs, labels.Compare)
 	inputs = slices.CompactFunc(inputs, labels.Equal)
-	return slices.DeleteFunc(inputs, func(ls labels.Labels) bool { return !ls.Has(labels.MetricName) })
+	return slices.DeleteFunc(inputs, func(ls labels.Labels) bool { return !ls.Has(series.MetricName) })
 }
 
 // randomServer sends some of a rule's inputs. Each is constant or grows.

@@ -156,7 +156,7 @@ func TestConfinedTargetKeepsTheAddressOfAPod(t *testing.T) {
 
 func TestTheAddressOfAFinishedPodIsNotScraped(t *testing.T) {
 	groups := podGroups("198.51.100.1", "198.51.100.2")
-	groups[0].Labels[meta+"pod_phase"] = "Succeeded"
+	groups[1].Labels[meta+"pod_phase"] = "Succeeded"
 	for endpoint, want := range map[string]int{
 		"{filterRunning: false}": 1,
 		"{relabelings: [{targetLabel: __address__, replacement: '198.51.100.1:80'}]}": 0,

@@ -10,9 +10,10 @@ import (
 )
 
 func TestText(t *testing.T) {
+	const harmless = "C:\\new \"é\" 日本 👩\u200d🚒 می\u200cخواهم" // The joiners belong to these words.
 	for text, want := range map[string]string{
 		"\x1b]0;TITLE\a\x1b[2K": `\x1b]0;TITLE\a\x1b[2K`, "a\nb\r\tc": `a\nb\r\tc`, "b\u202e123\u2066\u200f\u061c": `b\u202e123\u2066\u200f\u061c`,
-		"\u009b31m\x7f\x9b\u2028": `\u009b31m\u007f\x9b\u2028`, `C:\new "é" 日本 👩‍🚒 می‌خواهم`: `C:\new "é" 日本 👩‍🚒 می‌خواهم`,
+		"\u009b31m\x7f\x9b\u2028": `\u009b31m\u007f\x9b\u2028`, harmless: harmless,
 	} {
 		if got := Text(text); got != want {
 			t.Errorf("%q became %s, want %s", text, got, want)

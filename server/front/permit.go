@@ -134,7 +134,7 @@ func lostKeys(who *auth.Identity, r *api.Route) error {
 	case !ofKeys(r) || who.May(auth.Keys):
 		return nil
 	case who == stranger:
-		return errors.New(ProtectedMessage)
+		return errors.New("the caller has lost the right to use keys: " + ProtectedMessage)
 	}
 	return errors.New(who.Name + " has lost the scope keys")
 }
