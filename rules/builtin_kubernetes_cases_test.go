@@ -165,6 +165,9 @@ func monitored(pod string) string {
 }
 
 var monitorCases = []kubeCase{
+	{"a chart sets the label cluster", 9, func(s kubeScrape) {
+		s.target(s.pod("web-1-a", "ReplicaSet/web-1", -60, s.minute < 0)+`, cluster="loki"`, s.minute < 0)
+	}, []string{"WorkloadFails shop/web 6.5-: shop/web has a pod that is not ready"}},
 	{"a monitor's target in a failing pod", 8, func(s kubeScrape) {
 		s.set(0, `up{%s}`, monitored(s.pod("web-1-a", "ReplicaSet/web-1", -1, false)))
 	}, []string{"WorkloadFails shop/web 6.5-: shop/web has a pod that is not ready"}},

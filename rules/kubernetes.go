@@ -102,9 +102,15 @@ type kubernetesReader struct {
 func (k *kubernetesReader) failedChecks(ctx context.Context) func(promql.Sample) bool {
 	pods, paged := k.readFor(ctx, "WorkloadFails", failingPods), k.readFor(ctx, "WorkloadFails", pagedPods)
 	nodes, jobs := k.readFor(ctx, "NodeNotReady", failingNodes), k.read(ctx, failingStateJobs)
+	clusters := k.read(ctx, kubernetesInUse)
 	return func(s promql.Sample) bool {
 		onlyFlaps := s.F != 0 // The value is that of the last check, such as up. So the target is up now.
-		return pods.has(s.Metric) || nodes.has(s.Metric) || jobs.has(s.Metric) || onlyFlaps && paged.has(s.Metric)
+		// Some charts give their pods a label cluster of their own, as Loki's does. It names no cluster of Kubernetes.
+		asPod := s.Metric
+		if !clusters[object{cluster: asPod.Get("cluster")}] {
+			asPod = labels.NewBuilder(asPod).Del("cluster").Labels()
+		}
+		return pods.has(asPod) || nodes.has(s.Metric) || jobs.has(s.Metric) || onlyFlaps && paged.has(asPod)
 	}
 }
 
