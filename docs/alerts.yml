@@ -842,7 +842,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A rule file or a stored group cannot be loaded
-          action: Correct what the Rules page names, then reload.
+          action: Correct what the Rules page names. After a change of a file, reload.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=rules-fail-or-are-late'
       - alert: VarveRulesFailing
         expr: increase(varve_rules_evaluation_failures_total[5m]) > 0
