@@ -106,7 +106,8 @@ type unlessOfRules struct {
 // Append implements ingest.Appender. Any sender can claim to be a backfill, so only an admin gets past the operator's rules.
 func (u unlessOfRules) Append(ctx context.Context, id series.TenantID, b *series.Batch) (series.Outcome, error) {
 	q, ok := ctx.(*fasthttp.RequestCtx)
-	if !ok || !u.relabeler.HasRules() || string(q.Request.Header.Peek(remotewrite.HeaderImport)) != "rules" {
+	isImport := ingest.SourceOf(ctx)&series.History != 0 // The parts of an HA pair's request must not read its headers at once.
+	if !ok || !u.relabeler.HasRules() || !isImport || string(q.Request.Header.Peek(remotewrite.HeaderImport)) != "rules" {
 		return u.relabeler.Append(ctx, id, b)
 	}
 	if c := front.CallerOf(ctx); c == nil || !c.Identity.May(auth.Admin) {

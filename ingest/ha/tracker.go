@@ -173,6 +173,7 @@ func (t *Tracker) Write(ctx context.Context, owner *tenant.Tenant, body ingest.B
 	if sent == 1 {
 		sum, err = write(0, body.Snappy)
 	} else {
+		ingest.ShareRequest(ctx)
 		sum, err = writeAll(len(groups), func(i int) (ingest.Receipt, error) { return write(i, nil) })
 	}
 	return sum, true, err
