@@ -116,6 +116,9 @@ func TestEveryWayOfSayingIt(t *testing.T) {
 		if s.Name == "alertmanager.config.file" {
 			continue // Load reads what it names: see TestAlertmanagerFile
 		}
+		if s.Name == "kubernetes.monitors.enabled" {
+			continue // It needs a build tag: see monitors_test.go
+		}
 		text, ok := special[s.Name]
 		if !ok {
 			text = other[s.Type()]
