@@ -146,10 +146,15 @@ func TestWithoutBelowAnAggregationHoldsFewLabels(t *testing.T) {
 }
 
 func (f *flood) answersAs(large *flood) {
-	for text, step := range map[string]time.Duration{
-		"steady": 0, "count(flood)": 0, `count by (__name__, zone) ({__name__=~".+"})`: 0,
-		"stddev by (zone) (abs(flood))": 0, "avg by (le) (sum_over_time(flood[5m]))": time.Second,
+	// The order is fixed, because the first query after a change needs more memory than later ones.
+	for _, asked := range []struct {
+		text string
+		step time.Duration
+	}{
+		{"steady", 0}, {"count(flood)", 0}, {`count by (__name__, zone) ({__name__=~".+"})`, 0},
+		{"avg by (le) (sum_over_time(flood[5m]))", time.Second}, {"stddev by (zone) (abs(flood))", 0},
 	} {
+		text, step := asked.text, asked.step
 		want, err := large.ask(text, step)
 		f.must(err)
 		if got, err := f.ask(text, step); err != nil || got != want || got == "" {
