@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/prompb"
 
+	"github.com/varve-db/varve/e2e/oldstore"
 	"github.com/varve-db/varve/e2e/processtest"
 	"github.com/varve-db/varve/forward/forwardtest"
 	"github.com/varve-db/varve/internal/seeds"
@@ -177,7 +178,7 @@ func TestAnUpgradeStartsNoSending(t *testing.T) {
 	section := fmt.Sprintf("remote_write: [{url: '%s', queue_config: {batch_send_deadline: 10ms}}]\n", server.URL)
 	file := configFile(t, "%s", section)
 	n := nodeOf(t, processtest.NewNode(t))
-	n.Folder = processtest.Unpack(t, "testdata/release-6c0f1dd.tar.zst")
+	n.Folder = oldstore.Unpack(t, "testdata/release-6c0f1dd.tar.zst")
 
 	n.Flags = []string{"--config.file=" + file, "--agent"}
 	n.start()

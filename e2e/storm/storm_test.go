@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/varve-db/varve/e2e/oldstore"
 	"github.com/varve-db/varve/e2e/processtest"
 )
 
@@ -201,7 +202,7 @@ func TestFirstRelease(t *testing.T) {
 		t.Skip("VARVE_STORM is not set")
 	}
 	s := newStorm(t, 1)
-	recorded := processtest.Unpack(t, "../../keys/persist/testdata/release-b9fae1b.tar.zst")
+	recorded := oldstore.Unpack(t, "../../keys/persist/testdata/release-b9fae1b.tar.zst")
 	if err := os.CopyFS(s.nodes[0].Folder, os.DirFS(recorded)); err != nil {
 		t.Fatal(err)
 	}

@@ -176,6 +176,7 @@ var layers = []layer{
 	{path: "series", row: 0},
 	{path: "gap", row: 0},
 	{path: "internal", row: 0},
+	{path: "e2e/oldstore", row: 0, tests: true},
 	{path: "e2e/processtest", row: 0, tests: true},
 	{path: "e2e/otel/recorded", row: 0, tests: true},
 	{path: "internal/bubble", row: 0, tests: true},

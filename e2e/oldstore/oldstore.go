@@ -1,4 +1,9 @@
-package processtest
+// Package oldstore unpacks the data directories that earlier releases have written, for tests.
+//
+// Above: e2e and e2e/storm. Below: nothing of the module.
+// Concurrency: it has no state.
+// Read oldstore.go.
+package oldstore
 
 import (
 	"archive/tar"
