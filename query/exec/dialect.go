@@ -58,7 +58,7 @@ func (f *rangeFunction) dialectRow(w *Worker, sc *rangeScratch, i int, s *sample
 	}
 	// Resets are sought in the whole series, as one window.
 	sc.bounds.Set(s.Samples, s.Time(len(s.Times)-1), 1, s.Time(len(s.Times)-1)-s.Time(0)+1, 1)
-	sc.alike, sc.times = 0, evenTimes{}
+	sc.alike = 0
 	floats := native.Floats{Times: s.Times, Values: s.Values}
 	if call.Form == native.Count {
 		sc.moves = call.AppendMoves(sc.moves[:0], s.Values)

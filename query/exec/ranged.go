@@ -84,11 +84,6 @@ type rangeScratch struct {
 		starts []int64
 	}
 
-	// times are the timestamps of bounds, and earlierTimes the last ones that differed. With byTurns, earlier has their bounds.
-	times, earlierTimes evenTimes
-	earlier             window.Bounds
-	byTurns             bool
-
 	// windows and windowsAlike are bounds and alike without the margins of the dialect.
 	windows      window.Bounds
 	windowsAlike uint64
@@ -280,7 +275,10 @@ func (f *rangeFunction) row(w *Worker, sc *rangeScratch, i int, s *samples, row 
 	if own.empty() {
 		return nil
 	}
-	f.locateFloats(sc, s, own)
+	if s.alike == 0 || s.alike != sc.alike {
+		f.locate(&sc.bounds, &s.Samples, own)
+		sc.alike = s.alike
+	}
 	if onlyFloats && f.fast != nil {
 		dst := w.Floats(own.steps())
 		fast, err := f.fastRow(sc, dst, s.Samples)
