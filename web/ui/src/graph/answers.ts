@@ -1,6 +1,6 @@
 // Asks the expressions of a graph and turns their answers into lines.
 
-import { queryInstant, queryRange, type Asker, type Dialect, type Labels, type QueryData } from '../shared/api'
+import { queryInstant, queryRange, type Accounting, type Dialect, type Labels, type QueryData } from '../shared/api'
 import { lines, series, type Line } from '../shared/data'
 import { formatNumber, plainUnits, visible, type Unit, type Units } from '../shared/format'
 import type { Gap } from '../shared/gaps'
@@ -15,7 +15,7 @@ export const weekMs = 7 * 86400e3
 // midnightMs is how much later than in UTC a day begins in the page's time zone, at some time.
 export const midnightMs = (at: number, utc: boolean) => (utc ? 0 : new Date(at).getTimezoneOffset() * 60e3)
 
-export interface Question {
+export interface Question extends Accounting {
   expr: string
   written?: string // before its variables were filled
   sources?: Filled['sources'] // of the variables that are filled into expr
@@ -28,7 +28,6 @@ export interface Question {
   hasUnit?: boolean // so none has to be derived
   earlier?: boolean // a week before the range
   dialect?: Dialect
-  asker?: Asker
 }
 
 // Answer carries the units of the expression that was asked, whatever is typed meanwhile.
@@ -37,12 +36,12 @@ export interface Answer extends Question { data: QueryData; units: Units; warnin
 export const analysis = () => import('../promql/analysis')
 
 export async function ask(question: Question, signal?: AbortSignal, limit?: number): Promise<Answer> {
-  const { expr, range, at, dialect, asker } = question
+  const { expr, range, at, dialect } = question
   const shift = question.earlier ? weekMs : 0
   const [reply, units] = await Promise.all([
     at === undefined || question.reduce
-      ? queryRange(expr, range.from - shift, range.to - shift, range.step, signal, limit, dialect, asker)
-      : queryInstant(expr, at, signal, limit, dialect, asker),
+      ? queryRange(expr, range.from - shift, range.to - shift, range.step, signal, limit, dialect, question)
+      : queryInstant(expr, at, signal, limit, dialect, question),
     question.hasUnit ? plainUnits : analysis().then((a) => a.findUnits(expr)).catch(() => plainUnits),
   ])
   return { ...question, data: reply.data, units, warnings: reply.warnings ?? [], infos: reply.infos ?? [], gaps: reply.gaps }

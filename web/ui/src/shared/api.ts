@@ -313,11 +313,14 @@ export const seriesMax = 2000
 // Dialect is the language of an expression. Without one, the server's query.dialect applies.
 export type Dialect = 'promql' | 'metricsql'
 
-export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, asker?: Asker) =>
-  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats: 'all', limit, dialect }, signal, asker)
+// Accounting says who asks, and which statistics they want. With 'all' the server does not use its cache of results.
+export interface Accounting { asker?: Asker; stats?: 'true' | 'all' }
 
-export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, asker?: Asker) =>
-  post<QueryData>('query', { query, time: time / 1000, stats: 'all', limit, dialect }, signal, asker)
+export const queryRange = (query: string, start: number, end: number, step: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, { asker, stats }: Accounting = {}) =>
+  post<QueryData>('query_range', { query, start: start / 1000, end: end / 1000, step, stats, limit, dialect }, signal, asker)
+
+export const queryInstant = (query: string, time: number, signal?: AbortSignal, limit = seriesMax, dialect?: Dialect, { asker, stats }: Accounting = {}) =>
+  post<QueryData>('query', { query, time: time / 1000, stats, limit, dialect }, signal, asker)
 
 export const explain = (query: string, start: number, end: number, step: number, signal?: AbortSignal, dialect?: Dialect) =>
   post<Explanation>('query_explain', { query, start: start / 1000, end: end / 1000, step, dialect }, signal)

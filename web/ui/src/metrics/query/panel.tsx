@@ -67,7 +67,7 @@ export function Remarks({ panel, answers }: { panel: Panel; answers: Answer[] })
 
 export function PanelView(p: Props) {
   const { panel, onChange, onRewrite, onRun } = p
-  const questions = useQuestions(p)
+  const questions = useQuestions({ ...p, costs: true })
   const worded = useWording(p, questions[0]?.clock)
   const { answers, failures, tookMs, cancel } = useAnswers(questions, p.underWay)
   const [exportError, setExportError] = useState<Error>()

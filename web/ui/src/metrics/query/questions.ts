@@ -17,6 +17,7 @@ export interface Asking {
   tick: number // counts the runs that the user asked for
   variables?: Variable[]
   bindings?: Bindings // missing while the menus load
+  costs?: boolean // the answers say what they have cost
 }
 
 const measureAgainMs = 300e3
@@ -41,8 +42,9 @@ function useIntervals(exprs: string[] | undefined, at: number, range: Range | nu
 }
 
 // With hasUnit, the answers derive no units.
-export function useQuestions({ panel, range, since, at, tick, variables, bindings }: Asking, hasUnit = false): Question[] {
+export function useQuestions({ panel, range, since, at, tick, variables, bindings, costs }: Asking, hasUnit = false): Question[] {
   const instant = panel.view === 'table'
+  const stats: Question['stats'] = panel.view === 'plan' ? 'all' : costs ? 'true' : undefined
   const week = panel.week && panel.view === 'graph' && panel.drawing !== 'heatmap'
   // A refresh repeats what was run, not the text that is being typed.
   const texts = useMemo(() => expressions(panel).map((text) => text.trim()), [tick, instant, panel.view === 'plan', week])
@@ -70,7 +72,7 @@ export function useQuestions({ panel, range, since, at, tick, variables, binding
       const clock = { ...timeless, from: since, to: at, step: range.step, ...own?.clock }
       const grid = instant ? own : intervals(pace.minStep) // The lines of a graph share their times.
       return {
-        ...fill(written, bindings, clock, variables), written, index, clock, hasUnit, dialect: panel.dialect,
+        ...fill(written, bindings, clock, variables), written, index, clock, hasUnit, stats, dialect: panel.dialect,
         range: grid?.range ?? range, at: instant ? at : undefined, reduce: reduces[index], assumedScrape: measured?.assumed ? measured.scrape : undefined,
       }
     }).filter((q) => q.expr !== '')
