@@ -2,7 +2,7 @@
 
 import type { Labels } from './api'
 import { labelName, quoted } from './format'
-import { parseDuration, parseTime } from './time'
+import { parseTime, typedDuration } from './time'
 
 export interface Matcher { name: string; value: string; isRegex: boolean; isEqual?: boolean }
 
@@ -61,7 +61,7 @@ export function parseStart(typed: string, now: number, utc: boolean): number | n
   const text = typed.trim()
   const later = /^(?:in |(?:now)? ?\+)(.+)$/.exec(text)
   if (later) {
-    const ms = parseDuration(later[1].replaceAll(' ', ''))
+    const ms = typedDuration(later[1])
     return ms === null ? null : now + ms
   }
   const tomorrow = /^(tomorrow|\d\d?:\d\d)/.test(text)

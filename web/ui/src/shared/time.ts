@@ -16,6 +16,9 @@ export function parseDuration(text: string): number | null {
   return text === '' ? null : sum
 }
 
+// typedDuration reads a field: Prometheus's notation, and also what the pages write, such as 1h 30m or 1 h 5 min.
+export const typedDuration = (text: string) => parseDuration(text.trim().replace(/(?<=[a-z])\s+|\s+(?=[a-z])/g, '').replaceAll('min', 'm'))
+
 // formatDuration writes milliseconds in Prometheus's notation.
 export function formatDuration(ms: number): string {
   let rest = Math.round(ms)
@@ -67,7 +70,7 @@ function clockTime(text: string, moment: number, days: number, utc: boolean): nu
   return parseDate(`${formatTime(day, true).slice(0, 10)} ${clock[0]}`, utc)
 }
 
-interface Ends { from: string; to: string }
+export interface Ends { from: string; to: string }
 
 // typedStart reads the field From. A time of day stays on the date that the field showed,
 // unless that is still to come.

@@ -1,7 +1,21 @@
-// A field for a time, which takes effect with Enter or when it loses the focus.
+// Fields for times, which take effect with Enter or when they lose the focus.
 
 import { useState } from 'preact/hooks'
-import { useChange } from './store'
+import { useChange, useUTC } from './store'
+import { shownTime, typedEnd, typedStart, type Ends } from './time'
+
+// RangeFields is From and To on every page, so that the same words mean the same times.
+// A time of day gets its date at once, and the field shows that date.
+export function RangeFields({ range, hints, onSet }: { range: Ends; hints?: Ends; onSet(from: string, to: string): void }) {
+  const [utc] = useUTC()
+  const { from, to } = range
+  return (
+    <>
+      <TimeField label="From" value={shownTime(from, utc)} hint={hints?.from} onSet={(v) => onSet(typedStart(v, range, Date.now(), utc), to)} />
+      <TimeField label="To" value={shownTime(to, utc)} hint={hints?.to} onSet={(v) => onSet(from, typedEnd(v, range, Date.now(), utc))} />
+    </>
+  )
+}
 
 export function TimeField({ label, value, hint, onSet }: { label: string; value: string; hint?: string; onSet(v: string): void }) {
   const [text, setText] = useState(value)

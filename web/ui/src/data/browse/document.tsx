@@ -1,11 +1,12 @@
 // One document, and the dialogs that insert, change and delete it. It stays text all the way, so each value keeps its type.
 
 import { useState } from 'preact/hooks'
+import { Ask } from '../../shared/action'
 import { ApiError } from '../../shared/api'
 import { beginning, count, visible } from '../../shared/format'
 import { download, Long, Problem, useData } from '../../shared/parts'
 import { formatRoute } from '../../shared/route'
-import { Ask, askKV, Field, named, Reasons, useArrival, useWriting } from './ask'
+import { askKV, Field, named, Reasons, useArrival, useWriting } from './ask'
 import { indented, member } from './json'
 
 // A Finding is the state of the documents page. Its id is JSON.
@@ -104,7 +105,7 @@ function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; del
       anyway={async () => { await askKV(documentPath(view), { method: 'DELETE' }) }} onClose={onClose} />
   }
   return (
-    <Ask title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} onClose={onClose}>
+    <Ask review title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} onClose={onClose}>
       <Field label="Document" value={text} set={setText} rows={16} required />
       {types}
     </Ask>
@@ -120,7 +121,7 @@ export function NewDocument({ collection: first, onClose }: { collection: string
     location.assign(documentsLink({ collection, id: member(answer, '_id') }))
   }
   return (
-    <Ask title="New document" question={`Insert this document into ${named(collection)}?`} verb="Insert" act={insert} onClose={onClose}>
+    <Ask review title="New document" question={`Insert this document into ${named(collection)}?`} verb="Insert" act={insert} onClose={onClose}>
       <Field label="Document" value={text} set={setText} rows={12} hint='{"name": "Ada"}' required />
       {types}
       <Field label="In collection" value={collection} set={setCollection} hint="a new name creates one" required />

@@ -1,8 +1,9 @@
 // The dialogs that create and change keys.
 
 import { useState } from 'preact/hooks'
+import { Ask } from '../../shared/action'
 import { counted } from '../../shared/format'
-import { Ask, Field, named } from './ask'
+import { Field, named } from './ask'
 import { escape, ofBase64, ofText, plainText, toBase64, unescape } from './bytes'
 import { editKey, etcd, kindName, sizeText, type Edit, type Element, type Kind, type Shown, type View } from './source'
 
@@ -56,13 +57,13 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
   const hidden = shown.concurrent ? ` This discards ${counted(shown.concurrent, 'hidden value')}.` : ''
   switch (op) {
     case 'set':
-      return <Ask title="Edit the value" verb="Replace" {...send(() => ({ etag, value64: value.edit().value64 }))}
+      return <Ask review title="Edit the value" verb="Replace" {...send(() => ({ etag, value64: value.edit().value64 }))}
         question={`Replace the value of ${place(view)}? It keeps its ${revisions ? 'lease' : 'expiry'}.${hidden}`}>{value.fields}</Ask>
     case 'expire': {
       const effect = ttl.trim() ? `Have ${place(view)} deleted in ${named(ttl)}?` : `Keep ${place(view)} for ever?`
       const lease = revisions ? `${revisions.lease ? ' It leaves its lease.' : ''} Watchers see a new revision.` : ''
       return (
-        <Ask title="Set the expiry" verb="Set expiry" question={effect + lease + hidden} {...send(() => ({ etag, ttl: ttl.trim() || 'never' }))}>
+        <Ask review title="Set the expiry" verb="Set expiry" question={effect + lease + hidden} {...send(() => ({ etag, ttl: ttl.trim() || 'never' }))}>
           <Field label="Expires in" value={ttl} set={setTTL} hint="30s, 1h30m or 7d; empty is never" />
         </Ask>
       )
@@ -71,10 +72,10 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       return <Ask title="Delete the key" verb="Delete permanently" danger {...send(() => ({ etag }))} anyway={anyway({ etag })}
         question={`Delete ${place(view)}, a ${kindName(type)} of ${sizeText(type, shown.size)}?${hidden}`} />
     case 'add_element':
-      return <Ask title={`Add ${/^e/.test(one) ? 'an' : 'a'} ${one}`} verb="Add" question={`Add this ${one} to ${place(view)}?`}
+      return <Ask review title={`Add ${/^e/.test(one) ? 'an' : 'a'} ${one}`} verb="Add" question={`Add this ${one} to ${place(view)}?`}
         {...send(() => ({ type, ...value.edit() }))}>{value.fields}</Ask>
     case 'set_element':
-      return <Ask title={`Edit the ${one}`} verb="Replace" question={`Change ${part}?`}
+      return <Ask review title={`Edit the ${one}`} verb="Replace" question={`Change ${part}?`}
         {...send(() => ({ ...seen, value64: value.edit().value64 }))}>{value.fields}</Ask>
     case 'delete_element':
       return <Ask title={`Remove the ${one}`} verb="Remove permanently" danger {...send(() => seen)}
@@ -96,7 +97,7 @@ export function NewKey({ view, onClose }: { view: View; onClose(created?: View):
   const created = { space, key: escape(unescape(key)) }
   const act = () => editKey(space, key, { op: 'create', type, ttl: ttl.trim(), content_type: typed ? contentType.trim() : '', ...value.edit() })
   return (
-    <Ask title="New key" verb="Create" question={`Create ${place(created)}? An existing key is not overwritten.`} act={act}
+    <Ask review title="New key" verb="Create" question={`Create ${place(created)}? An existing key is not overwritten.`} act={act}
       onClose={(done) => onClose(done ? created : undefined)}>
       <Field label="Key" value={key} set={setKey} required />
       {view.space !== etcd && <Field label="In keyspace" value={space} set={setSpace} hint="a new name creates one on disk" required />}

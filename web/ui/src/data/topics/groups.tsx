@@ -6,7 +6,7 @@ import { getKV } from '../../shared/api'
 import { count, counted, seriesName } from '../../shared/format'
 import { Listing, type Column } from '../../shared/listing'
 import { breakable, Card, Problem, useData } from '../../shared/parts'
-import { Action } from './action'
+import { TopicAction } from './action'
 import { link, path, send, type Consumer, type Group, type Pending, type Topic } from './api'
 
 export const refreshMs = 2000
@@ -25,10 +25,10 @@ export function Groups({ topic, chosen, onChanged }: { topic: Topic; chosen: str
   ]
   const create = ({ name, after }: Record<string, string>) => send('PUT', path(topic.name, name), { after })
   const aside = (
-    <Action name="New group" confirm="Create group" effect="An existing group is not changed." run={create} onDone={onChanged}>
+    <TopicAction name="New group" verb="Create group" question="An existing group is not changed." act={create} onDone={onChanged}>
       <label>Name <input name="name" required spellcheck={false} autocapitalize="off" /></label>
       <label>It gets <select name="after"><option value="start">all stored messages</option><option value="end">only new messages</option></select></label>
-    </Action>
+    </TopicAction>
   )
   const group = topic.groups.find((g) => g.name === chosen)
   return (
@@ -60,9 +60,9 @@ function GroupView({ topic, name, onChanged }: { topic: Topic; name: string; onC
   const aside = (
     <div class="toolbar">
       {topic.settings && <a class="button" href={queryLink([graph('lag'), graph('pending')])}>Graph</a>}
-      <Action name="Delete group" confirm="Delete permanently" danger run={() => send('DELETE', path(topic.name, name))}
+      <TopicAction name="Delete group" verb="Delete permanently" danger act={() => send('DELETE', path(topic.name, name))}
         onDone={() => { location.replace(link({ topic: topic.name })); onChanged() }}
-        effect={`This deletes the group ${name} with its offset in the topic and ${counted(group.pending, 'pending message')}. The topic keeps its messages.`} />
+        question={`This deletes the group ${name} with its offset in the topic and ${counted(group.pending, 'pending message')}. The topic keeps its messages.`} />
     </div>
   )
   return (
@@ -80,7 +80,6 @@ function GroupView({ topic, name, onChanged }: { topic: Topic; name: string; onC
   )
 }
 
-// Rows have their id as their key, so an open confirmation stays with its message while the list moves.
 function PendingRow({ topic, group, pending: p, onDone }: { topic: string; group: string; pending: Pending; onDone(): void }) {
   const settle = (verb: string) => () => send('POST', `${path(topic, group)}/${verb}`, { ids: [p.id] })
   const left = Date.parse(p.due) - Date.now()
@@ -91,10 +90,10 @@ function PendingRow({ topic, group, pending: p, onDone }: { topic: string; group
         <span class="note">
           delivery {count(p.deliveries)} · {p.consumer ? <>with {breakable(p.consumer)}</> : 'returned'} · {left > 500 ? `due again in ${roughly(left)}` : 'due again now'}
         </span>
-        <Action name="Return" confirm="Return to the group" run={settle('nack')} onDone={onDone}
-          effect={`The next consumer of ${group} gets ${p.id} at once. After its last delivery it becomes a dead letter instead.`} />
-        <Action name="Acknowledge" confirm="Acknowledge permanently" danger run={settle('ack')} onDone={onDone}
-          effect={`The group ${group} never gets ${p.id} again, whether or not a consumer has processed it.`} />
+        <TopicAction name="Return" verb="Return to the group" act={settle('nack')} onDone={onDone}
+          question={`The next consumer of ${group} gets ${p.id} at once. After its last delivery it becomes a dead letter instead.`} />
+        <TopicAction name="Acknowledge" verb="Acknowledge permanently" danger act={settle('ack')} onDone={onDone}
+          question={`The group ${group} never gets ${p.id} again, whether or not a consumer has processed it.`} />
       </header>
     </div>
   )

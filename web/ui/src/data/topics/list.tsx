@@ -7,7 +7,7 @@ import { count, counted, formatNumber, visible } from '../../shared/format'
 import { Listing, type Column } from '../../shared/listing'
 import { breakable, Card, Problem, useData } from '../../shared/parts'
 import type { Route } from '../../shared/route'
-import { Action, useForbidden } from './action'
+import { TopicAction, useForbidden } from './action'
 import { link, path, send, type Topic } from './api'
 import { Age } from './groups'
 import { TopicView } from './topic'
@@ -40,9 +40,9 @@ function AllTopics({ parameters }: { parameters: URLSearchParams }) {
     location.hash = link({ topic: name })
   }
   const aside = (
-    <Action name="New topic" confirm="Create topic" effect="It keeps all messages until its settings give it a retention." run={create} onDone={() => undefined}>
+    <TopicAction name="New topic" verb="Create topic" question="It keeps all messages until its settings give it a retention." act={create}>
       <label>Name <input name="name" required spellcheck={false} autocapitalize="off" /></label>
-    </Action>
+    </TopicAction>
   )
   return (
     <Card title="Topics" aside={aside}>

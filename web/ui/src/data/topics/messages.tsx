@@ -5,7 +5,7 @@ import { count, formatNumber, labelPair, visible } from '../../shared/format'
 import { download, Long, Problem, useData } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
-import { Action } from './action'
+import { TopicAction } from './action'
 import { follow, hexDump, isID, link, pageSize, precedes, previousID, publish, readPage, revived, type Message, type Page, type Topic } from './api'
 
 const tailMs = 1000
@@ -42,9 +42,7 @@ function Reader({ topic, upto, from, to }: ReaderProps) {
   const live = upto === '' && from === ''
   const tail = useRef<Page | undefined>(undefined)
   const { data, error } = useData(`${upto} ${from}`, async (signal) => {
-    // A tail that moved under an open confirmation would take that away.
-    const held = tail.current && document.querySelector('dialog[open]')
-    if (live) return { data: (tail.current = held ? tail.current! : await follow(topic, tail.current, signal)) }
+    if (live) return { data: (tail.current = await follow(topic, tail.current, signal)) }
     tail.current = undefined
     const page = await readPage(topic, upto || from, upto ? pageSize : 0, pageSize, signal)
     return { data: { ...page, missed: false, messages: page.messages.filter((m) => upto === '' || !precedes(upto, m.id)) } }
@@ -83,8 +81,8 @@ function MessageRow({ message: m }: { message: Message }) {
         <code>{m.id}</code>
         <span class="note">{ms < timeMax && formatTime(ms, utc)} {sent && <em class="state up" role="status">published again</em>}</span>
         {original && (
-          <Action name="Publish again" confirm="Publish message" run={() => publish(original.topic, original.content)} onDone={() => setSent(true)}
-            effect={`All groups of ${original.topic} get it as a new message, also those that have processed it. This dead letter stays.`} />
+          <TopicAction name="Publish again" verb="Publish message" act={() => publish(original.topic, original.content)} onDone={() => setSent(true)}
+            question={`All groups of ${original.topic} get it as a new message, also those that have processed it. This dead letter stays.`} />
         )}
       </header>
       {m.data !== undefined && (m.data === '' ? <span class="note">empty</span> : <Long text={m.data} />)}

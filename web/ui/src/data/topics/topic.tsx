@@ -3,7 +3,7 @@
 import { getKV } from '../../shared/api'
 import { count, counted, formatNumber, visible } from '../../shared/format'
 import { breakable, Facts, Problem, useData } from '../../shared/parts'
-import { Action } from './action'
+import { TopicAction } from './action'
 import { link, path, publish, send, type Settings, type Topic } from './api'
 import { Groups, refreshMs } from './groups'
 import { Messages } from './messages'
@@ -20,8 +20,8 @@ export function TopicView({ name, parameters }: { name: string; parameters: URLS
           <>
             <Publish topic={topic} onDone={again} />
             <Configure topic={topic} onDone={again} />
-            <Action name="Delete topic" confirm="Delete permanently" danger run={remove} onDone={() => location.replace(link({}))}
-              effect={`This deletes ${name} with ${counted(topic.length, 'message')} and ${counted(topic.groups.length, 'group')}. It cannot be undone.`} />
+            <TopicAction name="Delete topic" verb="Delete permanently" danger act={remove} onDone={() => location.replace(link({}))}
+              question={`This deletes ${name} with ${counted(topic.length, 'message')} and ${counted(topic.groups.length, 'group')}. It cannot be undone.`} />
           </>
         )}
       </div>
@@ -55,13 +55,13 @@ function describe(s: Settings | null): string {
 interface Props { topic: Topic; onDone(): void }
 
 function Publish({ topic, onDone }: Props) {
-  const run = ({ body, base64 }: Record<string, string>) => publish(topic.name, base64 ? { data64: body.replace(/\s/g, '') } : { data: body })
-  const effect = `This adds one message to ${topic.name}, for ${counted(topic.groups.length, 'group')}. It cannot be taken back.`
+  const act = ({ body, base64 }: Record<string, string>) => publish(topic.name, base64 ? { data64: body.replace(/\s/g, '') } : { data: body })
+  const question = `This adds one message to ${topic.name}, for ${counted(topic.groups.length, 'group')}. It cannot be taken back.`
   return (
-    <Action name="Publish" confirm="Publish message" effect={effect} run={run} onDone={onDone}>
+    <TopicAction name="Publish" verb="Publish message" question={question} act={act} onDone={onDone}>
       <label>Message <textarea name="body" rows={6} required spellcheck={false} /></label>
-      <label class="tick"><input type="checkbox" name="base64" /> binary, written in base64</label>
-    </Action>
+      <label><input type="checkbox" name="base64" /> binary, written in base64</label>
+    </TopicAction>
   )
 }
 
@@ -71,19 +71,19 @@ const fields: [Exclude<keyof Settings, 'drop_acked'>, string, 'number' | 'text']
 ]
 
 function Configure({ topic, onDone }: Props) {
-  const run = (typed: Record<string, string>) => {
+  const act = (typed: Record<string, string>) => {
     const given = fields.filter(([name]) => typed[name] !== '').map(([name, , type]) => [name, type === 'number' ? Number(typed[name]) : typed[name]])
     return send('PUT', path(topic.name), { ...Object.fromEntries(given), drop_acked: Boolean(typed.drop_acked) })
   }
-  const effect = 'A shorter retention removes the oldest messages at once, acknowledged or not.'
+  const question = 'A shorter retention removes the oldest messages at once, acknowledged or not.'
   return (
-    <Action name="Settings" confirm="Save settings" effect={effect} run={run} onDone={onDone}>
-      <div class="settings">
+    <TopicAction name="Settings" verb="Save settings" question={question} act={act} onDone={onDone}>
+      <div class="halves">
         {fields.map(([name, hint, type]) => (
           <label key={name}>{name} <input name={name} type={type as 'text'} placeholder={hint} defaultValue={String(topic.settings?.[name] ?? '')} /></label>
         ))}
       </div>
-      <label class="tick"><input type="checkbox" name="drop_acked" defaultChecked={topic.settings?.drop_acked} /> drop_acked: remove what all groups have acknowledged</label>
-    </Action>
+      <label><input type="checkbox" name="drop_acked" defaultChecked={topic.settings?.drop_acked} /> drop_acked: remove what all groups have acknowledged</label>
+    </TopicAction>
   )
 }
