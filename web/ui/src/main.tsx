@@ -13,6 +13,7 @@ import { linkTo, Menu } from './frame/menu'
 import { front, openToRestricted, pages, useRoute, type PageView } from './frame/pages'
 import { followPrometheusLink } from './frame/prometheus'
 import { retryStyleSheets } from './frame/sheets'
+import { guardUnload } from './shared/leaving'
 import { Card } from './shared/parts'
 import { Closed, SeesOnly } from './shared/restricted'
 import type { Route } from './shared/route'
@@ -101,5 +102,6 @@ function App() {
 }
 
 retryStyleSheets()
+guardUnload()
 followPrometheusLink()
 render(<App />, document.getElementById('app')!)

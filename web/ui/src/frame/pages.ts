@@ -5,6 +5,7 @@ import type { ComponentType } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { HomePage } from '../overview/home/home'
 import { QueryPage } from '../metrics/query/query'
+import { mayFollow } from '../shared/leaving'
 import type { Page, Route } from '../shared/route'
 
 export type PageView = ComponentType<{ route: Route }>
@@ -60,7 +61,7 @@ export function parseRoute(hash: string): Route {
 export function useRoute(): Route {
   const [route, setRoute] = useState(() => parseRoute(location.hash))
   useEffect(() => {
-    const changed = () => setRoute(parseRoute(location.hash))
+    const changed = (e: HashChangeEvent) => mayFollow(e) && setRoute(parseRoute(location.hash))
     addEventListener('hashchange', changed)
     return () => removeEventListener('hashchange', changed)
   }, [])

@@ -18,6 +18,12 @@ export async function session(base, folder) {
     const page = await context.newPage()
     page.on('console', (m) => { if (m.type() === 'error' && !page.tolerant) problems.push(`${page.url()}: console: ${m.text()}`) })
     page.on('pageerror', (e) => problems.push(`${page.url()}: ${e.message}`))
+    // A part that does not listen for dialogs itself leaves a changed form without a thought.
+    page.on('dialog', (dialog) => {
+      if (page.listenerCount('dialog') > 1) return
+      const leaves = dialog.type() === 'beforeunload' || dialog.message().startsWith('Discard your unsaved')
+      void (leaves ? dialog.accept() : dialog.dismiss()).catch(() => undefined) // The page may have closed.
+    })
     await page.route('**', (route) => {
       const url = route.request().url()
       if (url.startsWith(at) || /^(data|blob):/.test(url)) return route.fallback()
