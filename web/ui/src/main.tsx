@@ -7,6 +7,7 @@ import './frame/style.css'
 import './frame/menu.css'
 import { forbids, useAccess, useRestricted } from './shared/access'
 import { get } from './shared/api'
+import { Age } from './frame/age'
 import { Caller, SignIn, useSignedOut } from './frame/caller'
 import { DemoBanner } from './frame/demo'
 import { linkTo, Menu } from './frame/menu'
@@ -14,6 +15,7 @@ import { front, openToRestricted, pages, useRoute, type PageView } from './frame
 import { followPrometheusLink } from './frame/prometheus'
 import { retryStyleSheets } from './frame/sheets'
 import { guardUnload } from './shared/leaving'
+import { useOld } from './shared/load'
 import { Card } from './shared/parts'
 import { Closed, SeesOnly } from './shared/restricted'
 import type { Route } from './shared/route'
@@ -52,6 +54,7 @@ function App() {
   const access = useAccess()
   const withoutKeys = group === 'Data' && forbids(access.data, 'keys', 'This page')
   const signedOut = useSignedOut()
+  const old = useOld()
   const [theme, setTheme] = useTheme()
   const [utc, setUTC] = useUTC()
   const [open, setOpen] = useState(false) // the menu of a phone
@@ -88,7 +91,7 @@ function App() {
           <option value="system">auto theme</option><option value="light">light</option><option value="dark">dark</option>
         </select>
       </header>
-      <main id="content" tabIndex={-1}>
+      <main id="content" class={old ? 'old' : undefined} tabIndex={-1}>
         <h1 class="unseen">{title}</h1>
         {signedOut && <SignIn />}
         <DemoBanner />
@@ -96,6 +99,7 @@ function App() {
         {restricted && !allowed ? <Closed title={title} access={restricted} />
           : withoutKeys ? <Card title={title}><p class="empty">{withoutKeys}</p></Card>
           : <Content key={route.page} route={route} allowed={allowed && !access.loading} signedOut={signedOut} />}
+        <Age />
       </main>
     </>
   )

@@ -8,9 +8,9 @@ import { alertChangedLink } from '../shared/changedlink'
 import { parseValue } from '../shared/data'
 import { cell, count, visible, type Unit } from '../shared/format'
 import { isLink, Prose } from '../shared/manuallinks'
-import { Facts, Problem, useData, Warnings } from '../shared/parts'
+import { useData, useLookup } from '../shared/load'
+import { Facts, Problem, Warnings } from '../shared/parts'
 import { formatRoute, type Route } from '../shared/route'
-import { usePolled } from '../shared/stale'
 import { useChange } from '../shared/store'
 import { formatDuration } from '../shared/time'
 import { silenceLink, type Alertmanagers, type Deliveries, type Receiver } from './alertmanager'
@@ -34,7 +34,7 @@ const inactiveShownMax = 4
 const isInactive = (l: Listed) => l.alerts.length === 0 && !fails(l.rule)
 
 export function AlertsPage({ route }: { route: Route }) {
-  const { data, warnings, error, again, stale } = usePolled('alerts', loadAlerting, refreshMs)
+  const { data, warnings, error, again } = useData('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
   const sent = useData('deliveries', (signal) => get<Deliveries>('deliveries', {}, signal), refreshMs)
   const deliveries = sent.error ? undefined : sent.data
@@ -58,7 +58,7 @@ export function AlertsPage({ route }: { route: Route }) {
   const foldable = state === '' && search === '' && inactive > inactiveShownMax
   const [shown, more] = useFirst(foldable && !unfolded ? listed.filter((l) => !isInactive(l)) : listed, 40, 'rules')
   const context: Context = { alerts, managers, mayWrite, delivered, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
-  if (!data) return error ? <Problem error={error} /> : stale || <p class="empty">Loading…</p>
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
   const facts = {
     Firing: firing, ...(silenced > 0 && { 'Of these silenced': silenced }), ...(inhibited > 0 && { 'Of these inhibited': inhibited }),
@@ -75,7 +75,6 @@ export function AlertsPage({ route }: { route: Route }) {
   if (managers?.silences.length) cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} {...context} />)
   return (
     <>
-      {stale}
       <Problem error={error ?? data.managersError} />
       {data.managersError && <p class="warning">This page lacks the silences and the alerts from other senders.</p>}
       <Warnings all={warnings} />
@@ -106,7 +105,7 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
   const expected = active && alerts.every((a) => a.labels.severity === 'none') // such as a Watchdog
   const [graphed, setGraphed] = useState(leading && active && !rule.received)
   const [shown, more] = useFirst(alerts, 5, 'alerts')
-  const { data: analysed } = useData(active && !rule.received ? rule.query : undefined, async () => {
+  const { data: analysed } = useLookup(active && !rule.received ? rule.query : undefined, async () => {
     const { alertQuery, findUnits } = await analysis()
     return { data: { alertQuery, units: await findUnits(rule.query) } }
   })

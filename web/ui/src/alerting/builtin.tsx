@@ -3,7 +3,8 @@
 import { useState } from 'preact/hooks'
 import { forbids, useAccess } from '../shared/access'
 import { visible } from '../shared/format'
-import { Problem, useData } from '../shared/parts'
+import { useLookup } from '../shared/load'
+import { Problem } from '../shared/parts'
 import { isBuiltIn, replacesBuiltIn, type Group } from '../shared/rules'
 import { listTurnedOff, turnOn } from './ruler'
 
@@ -11,7 +12,7 @@ export function TurnedOff({ groups, onChanged }: { groups: Group[]; onChanged():
   const refusal = forbids(useAccess().data, 'write', 'Restoring it')
   const [failure, setFailure] = useState<Error>()
   const running = groups.filter((g) => isBuiltIn(g) || replacesBuiltIn(g)).flatMap((g) => g.rules.map((r) => r.name))
-  const { data = [], error, again } = useData(running.join() || undefined, listTurnedOff)
+  const { data = [], error, again } = useLookup(running.join() || undefined, listTurnedOff)
   const restore = async (namespace: string, alert: string) => {
     setFailure(await turnOn(namespace, alert).then(() => undefined, (e: Error) => e))
     again()

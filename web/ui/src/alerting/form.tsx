@@ -5,7 +5,8 @@ import { useMemo, useState } from 'preact/hooks'
 import type { Dialect } from '../shared/api'
 import { lasting } from '../shared/duration'
 import { count, counted, seriesName, unitNames, visible, type Unit } from '../shared/format'
-import { Card, Problem, useData, Warnings } from '../shared/parts'
+import { useLookup } from '../shared/load'
+import { Card, Problem, Warnings } from '../shared/parts'
 import { condition } from '../promql/rewrite'
 import { useUTC } from '../shared/store'
 import { parseDuration, toSecond } from '../shared/time'
@@ -26,7 +27,7 @@ interface Props extends Outcomes {
 
 export function AlertForm(props: Props) {
   const text = (name: string) => props.parameters.get(name) ?? ''
-  const { data, error } = useData('rule', async (signal) => {
+  const { data, error } = useLookup('rule', async (signal) => {
     const first = props.parameters.has('expr') ? newRule(text('expr')) : await openRule(text('file'), text('group'), text('alert'), Number(text('nth')), signal)
     return { data: { first, dialect: await dialectOf(first.group, signal) } }
   })
@@ -42,7 +43,7 @@ const typingPause = () => new Promise((done) => setTimeout(done, typingMs))
 // useMeasured has the unit and some series of an expression. Its first answer comes without a pause.
 function useMeasured(measured: string, dialect: Dialect) {
   const first = useMemo(() => measured, [])
-  return useData(measured, async (signal) => {
+  return useLookup(measured, async (signal) => {
     if (measured !== first) await typingPause()
     return { data: await describe(measured, signal, dialect) }
   }).data
@@ -94,7 +95,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   const rule = ruleOf(original, draft, unit)
   const missing = obstacle(draft, unit, original.alert && initial.threshold)
   const key = missing ? undefined : JSON.stringify([rule.expr, rule.for, period])
-  const tried = useData(key, async (signal) => {
+  const tried = useLookup(key, async (signal) => {
     await typingPause()
     const { data, warnings } = await replay(first.group, { ...original, expr: rule.expr, for: rule.for }, period, signal)
     return { data: { key, firings: data, seconds: await secondsOfData(rule.expr, period, signal, dialect) }, warnings }

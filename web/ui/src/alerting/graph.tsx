@@ -5,7 +5,8 @@ import { analysis, ask, gapSentences, gapsOf, graphLines, type Answer, type Ques
 import { seriesMax, type Labels } from '../shared/api'
 import { grid, series, shared } from '../shared/data'
 import { count, formatNumber } from '../shared/format'
-import { Problem, useData, Warnings } from '../shared/parts'
+import { useData, useLookup } from '../shared/load'
+import { Problem, Warnings } from '../shared/parts'
 import { useChart } from '../graph/results'
 import { isDark, useChange, useTheme, useUTC } from '../shared/store'
 import { autoStep, fixedMoment } from '../shared/time'
@@ -89,7 +90,7 @@ export function ReplayGraph({ measured, limit, threshold, period, firings, unit,
   const [zoomed, setZoomed] = useState<Period>()
   useChange(period, () => setZoomed(undefined))
   const { from, to } = zoomed ?? period
-  const { data, error } = useData(JSON.stringify([measured, limit, from, to, unit]), async (signal) => {
+  const { data, error } = useLookup(JSON.stringify([measured, limit, from, to, unit]), async (signal) => {
     const step = autoStep(to - from, replayPoints)
     // The last point is at the end, so that a series shows in its first minutes.
     const range = { from: to - Math.ceil((to - from) / step / 1000) * step * 1000, to, step }

@@ -6,7 +6,8 @@ import { alertChangedLink } from '../shared/changedlink'
 import { hasWords } from '../shared/data'
 import { lasting } from '../shared/duration'
 import { counted, visible } from '../shared/format'
-import { Card, Problem, useData, Warnings } from '../shared/parts'
+import { useCode, useData } from '../shared/load'
+import { Card, Problem, Warnings } from '../shared/parts'
 import { labelText, seriesLabels, type Group, type Rule } from '../shared/rules'
 import { useChange } from '../shared/store'
 import { fixedMoment, parseDuration } from '../shared/time'
@@ -72,7 +73,7 @@ export function History({ groups, search, receivers = [] }: { groups: Group[]; s
 
 // Row leads to the stored alert itself if its rule is gone.
 function Row({ firing, rule, period }: { firing: Firing; rule?: Rule; period: Period }) {
-  const { data: analysed } = useData(rule && 'analysis', async () => ({ data: await analysis() }))
+  const { data: analysed } = useCode(analysis, !!rule)
   const { alertname = '', ...labels } = firing.labels
   const earlier = firing.from === period.from
   const pendingSince = firing.from - (rule?.duration ?? 0) * 1000

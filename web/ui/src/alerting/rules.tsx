@@ -3,9 +3,9 @@
 import { useMemo, useRef } from 'preact/hooks'
 import { get } from '../shared/api'
 import { about, count, counted, percentage, seriesName, visible } from '../shared/format'
-import { breakable, Facts, Problem, useData, Warnings } from '../shared/parts'
+import { useCode, useData } from '../shared/load'
+import { breakable, Facts, Problem, Warnings } from '../shared/parts'
 import { formatRoute, replaceRoute, type Route } from '../shared/route'
-import { usePolled } from '../shared/stale'
 import { formatDuration } from '../shared/time'
 import { fails, listGroups, type Group, type Rule, type RuleList } from '../shared/rules'
 import { TurnedOff } from './builtin'
@@ -19,7 +19,7 @@ export function RulesPage({ route }: { route: Route }) {
 // FormPage loads the form on demand, since it brings the PromQL parser.
 function FormPage({ route }: { route: Route }) {
   const shown = useRef<HTMLDivElement>(null)
-  const { data, error } = useData('form', async () => ({ data: await Promise.all([import('./form'), import('./graph')]) }))
+  const { data, error } = useCode(() => Promise.all([import('./form'), import('./graph')]))
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const [{ AlertForm }, { ReplayGraph }] = data
   // A slow save must not change the address of the page that the user has gone to.
@@ -32,14 +32,13 @@ function ListPage({ route }: { route: Route }) {
   const { state, search, fields } = useFilter(route, ['failing', 'late', 'alerting', 'recording'])
   const only = route.parameters.get('rule') ?? ''
   const load = (signal: AbortSignal) => get<RuleList>('rules', { exclude_alerts: 'true', 'rule_name[]': only }, signal)
-  const { data, warnings, error, again, stale } = usePolled(`rules ${only}`, load, refreshMs)
+  const { data, warnings, error, again } = useData(`rules ${only}`, load, refreshMs)
   const listed = useMemo(() => listGroups(data?.groups ?? [], state, search), [data, state, search])
   const [shown, more] = useFirst(listed, 15, 'groups')
-  if (!data) return error ? <Problem error={error} /> : stale || <p class="empty">Loading…</p>
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const rules = data.groups.flatMap((g) => g.rules)
   return (
     <>
-      {stale}
       <Problem error={error} />
       <Warnings all={warnings} />
       <SourceErrors errors={data.sourceErrors} />

@@ -4,7 +4,7 @@
 import { useAccess, useRestricted } from '../shared/access'
 import { get } from '../shared/api'
 import { groups, openToRestricted, pages } from './pages'
-import { useData } from '../shared/parts'
+import { useLookup } from '../shared/load'
 import { formatRoute, type Page } from '../shared/route'
 
 export const linkTo = (page: Page) => formatRoute(page, new URLSearchParams())
@@ -13,7 +13,7 @@ export const linkTo = (page: Page) => formatRoute(page, new URLSearchParams())
 function useRegionsUsed(): boolean {
   const whole = useAccess().data?.wholeNode
   const ask = (signal: AbortSignal) => get<{ name: string; keyspaces: unknown[] }>('status/regions', {}, signal)
-  const { data } = useData(whole ? 'regions' : undefined, ask)
+  const { data } = useLookup(whole ? 'regions' : undefined, ask)
   return !!data && (data.name !== '' || data.keyspaces.length > 0)
 }
 

@@ -5,7 +5,7 @@ import { analysis, type Answer } from './answers'
 import { post } from '../shared/api'
 import { series, telling } from '../shared/data'
 import { beginning, labelPair, visible } from '../shared/format'
-import { useData } from '../shared/parts'
+import { useLookup } from '../shared/load'
 import { formatRoute } from '../shared/route'
 
 export function FilterButton({ label, value, onFilter }: { label: string; value: string; onFilter(): void }) {
@@ -29,7 +29,7 @@ async function commonLabels({ expr, range }: Answer, signal: AbortSignal): Promi
 export function SplitButtons({ answer, tag, onSplit }: { answer: Answer; tag: string; onSplit(label: string): void }) {
   const { expr, range } = answer
   const key = [expr, Math.floor(range.from / lookupMs), Math.floor(range.to / lookupMs)].join()
-  const { data } = useData(key, async (signal) => ({ data: { expr, labels: await commonLabels(answer, signal) } }))
+  const { data } = useLookup(key, async (signal) => ({ data: { expr, labels: await commonLabels(answer, signal) } }))
   const offered = useMemo(() => {
     if (data?.expr !== expr) return []
     const shown = series(answer.data).map((s) => s.metric)
@@ -56,7 +56,7 @@ async function expansions(expr: string) {
 
 // RecordedNames offers the rule behind each recorded metric of an expression.
 export function RecordedNames({ expr, onExpand }: { expr: string; onExpand(expr: string): void }) {
-  const { data } = useData(expr, async () => ({ data: await expansions(expr) }))
+  const { data } = useLookup(expr, async () => ({ data: await expansions(expr) }))
   if (data?.expr !== expr) return null
   return (
     <>

@@ -7,21 +7,24 @@ import { askEach, gapsOf, graphLines, letter, lineUnit, type Answer, type Failur
 import { explain, post, type ExemplarSeries } from '../shared/api'
 import { grid, heatmap, series } from '../shared/data'
 import { visible, type Unit } from '../shared/format'
-import { Problem, useData } from '../shared/parts'
+import { isOutage, useCode, useLate, useLookup, useStanding } from '../shared/load'
+import { Problem } from '../shared/parts'
 import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
 import { Table } from './table'
 import { distinctDots, dots, ExemplarList, type Dot } from './traces'
 import type { Place } from './links'
 
-interface Outcome { answers: Answer[]; failures: Failure[]; tookMs: number; askedAt: number; kept?: boolean }
+interface Outcome { answers: Answer[]; failures: Failure[]; tookMs?: number; askedAt?: number; kept?: boolean }
 
-const nothing: Outcome = { answers: [], failures: [], tookMs: 0, askedAt: Infinity }
+const nothing: Outcome = { answers: [], failures: [] }
 
-// useAnswers asks whenever the questions change. A question that fails leaves the others'
-// answers; if all fail, the last answers are kept. underWay counts the panels that wait.
-// Only what somebody has typed goes into the history.
-export function useAnswers(questions: Question[], underWay: { current: number }, typed = true, askAll = askEach): Outcome & { cancel?: () => void } {
+// Pace is what the panels of a page share of its refresh. underWay counts those that wait, and unreached those that met an outage.
+export interface Pace { underWay: number; unreached: number }
+
+// useAnswers is useData for the questions of a panel, and asks whenever they change. A question that fails leaves the others'
+// answers; if all fail, the last answers are kept as old ones. Only what somebody has typed goes into the history.
+export function useAnswers(questions: Question[], { pace }: { pace: Pace }, typed = true, askAll = askEach) {
   const [outcome, setOutcome] = useState(nothing)
   const [busy, setBusy] = useState<AbortController | null>(null)
   useEffect(() => {
@@ -30,9 +33,9 @@ export function useAnswers(questions: Question[], underWay: { current: number },
     const start = performance.now()
     const askedAt = Date.now()
     setBusy(control)
-    underWay.current++
+    pace.underWay++
     void askAll(questions, control.signal).then((all) => {
-      underWay.current--
+      pace.underWay--
       setBusy((latest) => (latest === control ? null : latest))
       if (control.signal.aborted) return
       const answers = all.filter((a) => 'data' in a)
@@ -43,11 +46,29 @@ export function useAnswers(questions: Question[], underWay: { current: number },
     })
     return () => control.abort()
   }, [questions])
-  return { ...outcome, cancel: busy ? () => { busy.abort(); setBusy(null) } : undefined }
+  const { answers, failures, askedAt, tookMs, kept } = outcome
+  const outage = failures.find((f) => isOutage(f.error))?.error
+  useEffect(() => {
+    if (!outage) return
+    pace.unreached++
+    return () => {
+      pace.unreached--
+    }
+  }, [!outage])
+  const late = useLate(!!busy, tookMs)
+  // A typed expression that fails or runs long says nothing about the rest of the page.
+  const general = typed ? !!outage : kept || !!outage
+  useStanding({ askedAt, old: general || (late && !typed), error: outage })
+  const cancel = () => {
+    busy?.abort()
+    setBusy(null)
+    setOutcome((last) => ({ ...last, kept: true }))
+  }
+  return { ...outcome, old: answers.length > 0 && (!!kept || late), cancel: busy ? cancel : undefined }
 }
 
 // useChart loads the chart's code.
-export const useChart = (wanted = true) => useData(wanted ? 'chart' : undefined, async () => ({ data: await import('./chart') }))
+export const useChart = (wanted = true) => useCode(() => import('./chart'), wanted)
 
 export interface Actions {
   onZoom(from: number, to: number): void
@@ -90,7 +111,7 @@ export function Results(p: Props) {
 
 // Figures loads the code of the layouts.
 function Figures(p: Props) {
-  const { data: figures, error } = useData('figures', async () => ({ data: await import('./figures') }))
+  const { data: figures, error } = useCode(() => import('./figures'))
   const linked = useRestricted() === null // Views are closed to a restricted caller.
   if (!figures) return error ? <Problem error={error} /> : <p class="empty coming" />
   const Layout = p.panel.layout === 'number' ? figures.Numbers : figures.Columns
@@ -110,7 +131,7 @@ function IfEmpty({ answer, answers, panel, quiet, onCorrect, onZoom }: Props & {
   const optional = panel.styles?.[answer.index]?.name && (answer !== answers[0] || answers.some((a) => a.data.result.length > 0))
   const wanted = !quiet && !optional && !answer.earlier && !panel.no_data
   const empty = wanted && answer.data.result.length === 0
-  const { data: why } = useData(empty ? 'why' : undefined, async () => ({ data: await import('./why') }))
+  const { data: why } = useCode(() => import('./why'), empty)
   const tag = panel.more.length > 0 ? letter(answer.index) : ''
   return empty && why ? <why.Why answer={answer} tag={tag} onQuery={(text) => onCorrect(answer.index, text)} onRange={onZoom} /> : null
 }
@@ -156,8 +177,8 @@ function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] 
 
 // Explained does not wait for the answer: a query that is slow or over a limit has a plan too.
 export function Explained({ question: { expr, range, dialect }, answers }: { question: Question; answers: Answer[] }) {
-  const plan = useData(JSON.stringify([expr, range, dialect]), (signal) => explain(expr, range.from, range.to, range.step, signal, dialect))
-  const { data: code, error } = useData('plan', async () => ({ data: await import('./plan') }))
+  const plan = useLookup(JSON.stringify([expr, range, dialect]), (signal) => explain(expr, range.from, range.to, range.step, signal, dialect))
+  const { data: code, error } = useCode(() => import('./plan'))
   if (!code) return <Problem error={error} />
   return <code.Plan explanation={plan.error ? null : (plan.data ?? null)} stats={answers.find((a) => a.expr === expr)?.data.stats} />
 }

@@ -4,7 +4,8 @@ import { useRestricted } from '../shared/access'
 import type { Answer } from './answers'
 import { post } from '../shared/api'
 import { counted, visible } from '../shared/format'
-import { useData, Warnings } from '../shared/parts'
+import { useLookup } from '../shared/load'
+import { Warnings } from '../shared/parts'
 import { reasonText, useRefused } from '../shared/refusals'
 import { SeesOnly } from '../shared/restricted'
 import { formatRoute } from '../shared/route'
@@ -33,7 +34,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
   const { expr, range, at, dialect } = answer
   const times = at === undefined ? { start: range.from / 1000, end: range.to / 1000, step: range.step } : { time: at / 1000 }
   const key = JSON.stringify([dialect, times.step, Math.floor(range.from / againMs), Math.floor((at ?? range.to) / againMs)])
-  const { data, warnings, error } = useData(key, (signal) => post<Report>('query_why', { query: expr, dialect, ...times, timeout: 20 }, signal))
+  const { data, warnings, error } = useLookup(key, (signal) => post<Report>('query_why', { query: expr, dialect, ...times, timeout: 20 }, signal))
   const correct = ({ query, start, end }: Correction) =>
     end === undefined ? onQuery(query) : onRange(start ?? end - (range.to - range.from) / 1000, end)
   const unrestricted = useRestricted() === null

@@ -3,7 +3,7 @@
 
 import { get, setTenant, type Access, type Reply } from './api'
 import { visible } from './format'
-import { useData } from './parts'
+import { useLookup } from './load'
 import { current, save } from './store'
 
 let asked: Promise<Reply<Access>> | undefined
@@ -33,12 +33,12 @@ function ask(): Promise<Reply<Access>> {
 }
 
 // useAccess asks once while the application is open, and again only after a failure.
-export const useAccess = () => useData('access', ask, 5000)
+export const useAccess = () => useLookup('access', ask, 5000)
 
 // useRestricted returns the access of a restricted caller, null for any other, and undefined until that is known.
 // A failure counts as no restriction, since the server enforces it anyway.
 export function useRestricted(): Access | null | undefined {
-  const { data, loading } = useData('access', ask)
+  const { data, loading } = useLookup('access', ask)
   if (loading) return undefined
   return data?.restricted ? data : null
 }

@@ -196,6 +196,9 @@ export class ApiError extends Error {
   }
 }
 
+// NoResponse is the failure of a request that the server may or may not have received.
+export class NoResponse extends TypeError {}
+
 const base = './api/v1/'
 
 const proxyErrors: Record<number, string> = {
@@ -222,7 +225,9 @@ export function watchLogin(watcher: (refused: boolean) => void) {
 export async function request(address: string, options?: RequestInit): Promise<Response> {
   const sent = new Headers(options?.headers)
   if (tenant) sent.set('X-Scope-OrgID', tenant)
-  const response = await fetch(address, { ...options, headers: sent })
+  const response = await fetch(address, { ...options, headers: sent }).catch((error: Error) => {
+    throw error instanceof TypeError ? new NoResponse('The server cannot be reached.') : error
+  })
   const { status, headers } = response
   if (status === 401 || response.ok) onLogin?.(status === 401)
   if (status === 204 || !headers.get('Content-Type')?.startsWith('text/html')) return response

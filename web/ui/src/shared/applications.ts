@@ -1,7 +1,7 @@
 // Whether any service reports its requests as OpenTelemetry names them. overview/views/requests.ts reads these metrics.
 
 import { get } from './api'
-import { useData } from './parts'
+import { useLookup } from './load'
 
 const histograms = '((http_server(_request)?|rpc_server(_call)?|traces_span_metrics)_duration_(milli)?seconds|duration_milliseconds)(_count)?'
 
@@ -11,7 +11,7 @@ export const servedMatchers = `__name__=~"${histograms}", span_kind=~"SPAN_KIND_
 const listedDays = 7
 
 // useHasApplications is false after a failure, which the page's other requests report.
-export const useHasApplications = () => !!useData('applications', (signal) => {
+export const useHasApplications = () => !!useLookup('applications', (signal) => {
   const end = Date.now() / 1000
   return get<string[]>('label/__name__/values', { 'match[]': `{${servedMatchers}}`, start: end - listedDays * 86400, end, limit: 1 }, signal)
 }, 30000).data?.length

@@ -2,7 +2,8 @@
 
 import { get } from './api'
 import { visible } from './format'
-import { Card, Problem, useData } from './parts'
+import { useData } from './load'
+import { Card, Problem } from './parts'
 import './operate.css'
 
 interface Omission { name: string; file: string; line: number; reason: string }

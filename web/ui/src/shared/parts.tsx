@@ -1,38 +1,10 @@
 // Small pieces that several pages use.
 
 import type { ComponentChildren } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { ApiError, type Reply } from './api'
+import { useState } from 'preact/hooks'
+import { ApiError } from './api'
 import { beginning, count, visible } from './format'
-
-// useData loads when its key changes, and again every so many milliseconds. Without a key
-// it asks nothing.
-export function useData<T>(key: string | undefined, load: (signal: AbortSignal) => Promise<Reply<T>>, every = 0): { data?: T; warnings?: string[]; error?: Error; loading: boolean; again(): void } {
-  const [state, setState] = useState<{ data?: T; warnings?: string[]; error?: Error; loading: boolean }>({ loading: true })
-  const [turn, setTurn] = useState(0)
-  useEffect(() => {
-    if (key === undefined) return setState({ loading: false })
-    const control = new AbortController()
-    let timer: ReturnType<typeof setTimeout>
-    const run = async () => {
-      try {
-        const { data, warnings } = await load(control.signal)
-        setState({ data, warnings, loading: false })
-      } catch (error) {
-        if (control.signal.aborted) return
-        setState((s) => ({ ...s, error: error as Error, loading: false }))
-      }
-      if (every > 0 && !control.signal.aborted) timer = setTimeout(run, every)
-    }
-    setState((s) => ({ ...s, loading: true }))
-    void run()
-    return () => {
-      control.abort()
-      clearTimeout(timer)
-    }
-  }, [key, turn, every])
-  return { ...state, again: () => setTurn((n) => n + 1) }
-}
+import { isTold } from './load'
 
 // kinds are the API's types of errors in words.
 const kinds: Record<string, string> = {
@@ -44,7 +16,7 @@ const kinds: Record<string, string> = {
 }
 
 export function Problem({ error }: { error?: Error }) {
-  if (!error) return null
+  if (!error || isTold(error)) return null
   const kind = error instanceof ApiError ? error.kind : 'network'
   const title = kinds[kind] ?? kind
   return (

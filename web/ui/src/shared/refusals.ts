@@ -1,7 +1,7 @@
 // The senders whose samples were refused.
 
 import { get } from './api'
-import { useData } from './parts'
+import { useData } from './load'
 
 export interface Refusal {
   user?: string; address?: string; agent?: string; path?: string; job?: string; target?: string

@@ -4,7 +4,8 @@ import { useState } from 'preact/hooks'
 import { against, useAccess } from '../shared/access'
 import { get, remove, type ActiveQuery, type LedgerEntry } from '../shared/api'
 import { count, formatNumber, visible } from '../shared/format'
-import { Card, Problem, useData } from '../shared/parts'
+import { useData } from '../shared/load'
+import { Card, Problem } from '../shared/parts'
 import { Expression } from '../promql/expression'
 
 const orders = { cpuSeconds: 'CPU time', seconds: 'time', samples: 'samples', bytes: 'bytes', count: 'number of runs' } as const

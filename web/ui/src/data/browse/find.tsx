@@ -2,7 +2,8 @@
 
 import { useState } from 'preact/hooks'
 import { count, counted } from '../../shared/format'
-import { Card, Problem, useData, Warnings } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Problem, Warnings } from '../../shared/parts'
 import { useChange } from '../../shared/store'
 import { Field, Pager, Reasons, useWriting } from './ask'
 import { askQuery, documentsLink, NewDocument, OneDocument, type Finding } from './document'

@@ -3,7 +3,8 @@
 import { useState } from 'preact/hooks'
 import { ofNode, useAccess } from '../../shared/access'
 import { get } from '../../shared/api'
-import { Card, Problem, useData, Warnings } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Card, Problem, Warnings } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { useChange } from '../../shared/store'
 import { Field, Reasons, useWriting } from './ask'
@@ -32,7 +33,7 @@ async function loadChoices(signal: AbortSignal) {
 
 export function KeysPage({ route }: { route: Route }) {
   const access = useAccess()
-  const choices = useData(access.data?.wholeNode ? 'choices' : undefined, loadChoices)
+  const choices = useLookup(access.data?.wholeNode ? 'choices' : undefined, loadChoices)
   const absent = access.data && ofNode(access.data, 'Keys are')
   if (absent) return <Card title="Keys"><p class="empty">{absent}</p></Card>
   const view: View = Object.fromEntries(route.parameters)

@@ -5,7 +5,8 @@ import { ofNode, useAccess } from '../../shared/access'
 import { get, getKV } from '../../shared/api'
 import { count, counted, formatNumber, visible } from '../../shared/format'
 import { Listing, type Column } from '../../shared/listing'
-import { breakable, Card, Problem, useData } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { breakable, Card, Problem } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { TopicAction, useForbidden } from './action'
 import { link, path, send, type Topic } from './api'
@@ -33,7 +34,7 @@ export function TopicsPage({ route }: { route: Route }) {
 
 function AllTopics({ parameters }: { parameters: URLSearchParams }) {
   // The first request for topics makes a server set memory aside for good, which a look must not do.
-  const status = useData('keyspaces', (signal) => get<{ enabled: boolean }>('status/keyspaces', {}, signal))
+  const status = useLookup('keyspaces', (signal) => get<{ enabled: boolean }>('status/keyspaces', {}, signal))
   const [insisted, setInsisted] = useState(false)
   const create = async ({ name }: Record<string, string>) => {
     await send('PUT', path(name))

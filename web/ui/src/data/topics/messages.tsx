@@ -2,7 +2,8 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { count, formatNumber, labelPair, visible } from '../../shared/format'
-import { download, Long, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { download, Long, Problem } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
 import { TopicAction } from './action'

@@ -2,7 +2,8 @@
 
 import { getKV } from '../../shared/api'
 import { count, counted, formatNumber, visible } from '../../shared/format'
-import { breakable, Facts, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { breakable, Facts, Problem } from '../../shared/parts'
 import { TopicAction } from './action'
 import { link, path, publish, send, type Settings, type Topic } from './api'
 import { Groups, refreshMs } from './groups'

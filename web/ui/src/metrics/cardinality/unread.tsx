@@ -4,7 +4,8 @@ import { useState } from 'preact/hooks'
 import { get } from '../../shared/api'
 import { lasting } from '../../shared/duration'
 import { count, counted, percentage, visible } from '../../shared/format'
-import { breakable, Card, download, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { breakable, Card, download, Problem } from '../../shared/parts'
 import { formatAmount } from './usage'
 
 interface Metric { name: string; series: number; bytes: number; lastRead?: string; by?: string; unread: boolean; spared?: string }

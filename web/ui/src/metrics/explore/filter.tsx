@@ -2,7 +2,8 @@
 
 import { useState } from 'preact/hooks'
 import { labelPair, visible } from '../../shared/format'
-import { Problem, useData } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Problem } from '../../shared/parts'
 import { list } from './picture'
 import { narrowing, type Place } from './place'
 
@@ -32,10 +33,10 @@ function Pair({ place, onGo }: Props) {
   const [chosen, setChosen] = useState('instance')
   const [value, setValue] = useState('')
   const within = narrowing(place)
-  const all = useData('filter names', (signal) => list('', within, place, signal))
+  const all = useLookup('filter names', (signal) => list('', within, place, signal))
   const names = all.data?.filter((n) => n !== '__name__' && !Object.hasOwn(within, n)) ?? []
   const name = names.includes(chosen) ? chosen : names[0]
-  const values = useData('filter values ' + name, async (signal) => (name ? list(name, within, place, signal) : { data: [] }))
+  const values = useLookup('filter values ' + name, async (signal) => (name ? list(name, within, place, signal) : { data: [] }))
   const submit = (e: SubmitEvent) => {
     e.preventDefault()
     onGo({ filter: { ...place.filter, [name]: value }, all: !place.job })

@@ -3,7 +3,8 @@
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { get, queryInstant, type Series } from '../../shared/api'
 import { count, counted, visible } from '../../shared/format'
-import { breakable, Card, Problem, useData, Warnings } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { breakable, Card, Problem, Warnings } from '../../shared/parts'
 import { pushRoute, replaceRoute, type Route } from '../../shared/route'
 import { useChange } from '../../shared/store'
 import { describe, relatives, type Described } from './catalog'
@@ -28,7 +29,7 @@ export function ExplorePage({ route }: { route: Route }) {
   }
   const { job, search, metric, range, end, filter } = place
   const jobs = useData(`jobs ${range} ${end}`, (signal) => list('job', {}, place, signal))
-  const described = useData('metadata', (signal) => get<Described>('metadata', {}, signal))
+  const described = useLookup('metadata', (signal) => get<Described>('metadata', {}, signal))
   const atStart = !job && !search && !metric && !place.all && !place.prefix && (jobs.data ? jobs.data.length > 0 : !jobs.error)
   const content = useRef<HTMLDivElement>(null)
   const enter = (e: KeyboardEvent) => {

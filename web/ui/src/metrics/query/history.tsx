@@ -3,7 +3,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { beginning, visible } from '../../shared/format'
-import { useData } from '../../shared/parts'
+import { useCode } from '../../shared/load'
 import { forget, useStored } from '../../shared/store'
 
 const exprMax = 400 // characters of an expression that are shown
@@ -11,7 +11,7 @@ const exprMax = 400 // characters of an expression that are shown
 interface Props { onPick(expr: string): void; onClose(): void }
 
 export function History({ onPick, onClose }: Props) {
-  const { data: code } = useData('expression', async () => ({ data: await import('../../promql/expression') }))
+  const { data: code } = useCode(() => import('../../promql/expression'))
   const [favourites, setFavourites] = useStored<string[]>('favourites', [])
   const [past] = useStored<string[]>('history', [])
   const [text, setText] = useState('')

@@ -3,7 +3,8 @@
 import { useRestricted } from '../../shared/access'
 import { series } from '../../shared/data'
 import { hostLabels, layerLabels } from '../../shared/layers'
-import { Problem, useData, Warnings } from '../../shared/parts'
+import { useCode, useLookup } from '../../shared/load'
+import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Panel } from '../../shared/route'
 import type { Variable } from '../../shared/view'
 import { lineUnit, type Answer } from '../../graph/answers'
@@ -21,13 +22,13 @@ export function useMenus(variables: Variable[] | undefined, period: Period) {
   const key = JSON.stringify(all)
   const times = period.range && [period.tick, Math.floor(period.range.from / againMs), Math.floor(period.at / againMs)]
   const load = async (signal: AbortSignal) => (await choices()).loadMenus(all, { ...timeless, from: period.since, to: period.at }, signal)
-  const { data, warnings, error } = useData(all.length > 0 && times ? key + times : undefined, load)
+  const { data, warnings, error } = useLookup(all.length > 0 && times ? key + times : undefined, load)
   const bindings: Bindings | undefined = all.length === 0 ? new Map() : data?.key === key ? data.bindings : undefined
   return { all, offered: data?.offered, bindings, warnings, error }
 }
 
 export function Menus({ menus, onChange }: { menus: ReturnType<typeof useMenus>; onChange(next: Variable[]): void }) {
-  const { data: code } = useData(menus.all.length > 0 ? 'choices' : undefined, async () => ({ data: await choices() }))
+  const { data: code } = useCode(choices, menus.all.length > 0)
   if (menus.all.length === 0) return null
   return (
     <>

@@ -11,9 +11,10 @@ import { Editor } from './editor'
 import { count, isKnownUnit, unitNames, visible, type Unit } from '../../shared/format'
 import { History } from './history'
 import { AlertLink } from './menus'
-import { download, Problem, useData } from '../../shared/parts'
+import { useCode } from '../../shared/load'
+import { download, Problem } from '../../shared/parts'
 import { RecordedNames, SplitButtons } from '../../graph/refine'
-import { Explained, Results, useAnswers, useChart, type Actions } from '../../graph/results'
+import { Explained, Results, useAnswers, useChart, type Actions, type Pace } from '../../graph/results'
 import { expressionsMax, type Panel } from '../../shared/route'
 import { useStored } from '../../shared/store'
 import { detailsOf, keepColumns } from '../../shared/view'
@@ -25,7 +26,7 @@ export const truncated = 'results truncated due to limit'
 
 interface Props extends Asking, Omit<Actions, 'onFilter'> {
   index: number
-  underWay: { current: number }
+  pace: Pace
   onChange(p: Panel): void
   onRewrite(p: Panel): void // changes and runs; the browser's Back undoes it
   onRun(): void
@@ -50,7 +51,7 @@ export function derivedUnits(answers: Answer[], { view, drawing }: Panel): Unit[
 }
 
 // useForms loads the code of the forms for variables, names and saving.
-export const useForms = (wanted: boolean) => useData(wanted ? 'forms' : undefined, async () => ({ data: await import('./forms') }))
+export const useForms = (wanted: boolean) => useCode(() => import('./forms'), wanted)
 
 // Remarks says where a panel shows something else than its author meant.
 export function Remarks({ panel, answers }: { panel: Panel; answers: Answer[] }) {
@@ -69,7 +70,7 @@ export function PanelView(p: Props) {
   const { panel, onChange, onRewrite, onRun } = p
   const questions = useQuestions({ ...p, costs: true })
   const worded = useWording(p, questions[0]?.clock)
-  const { answers, failures, tookMs, cancel } = useAnswers(questions, p.underWay)
+  const { answers, failures, tookMs = 0, old, cancel } = useAnswers(questions, p)
   const [exportError, setExportError] = useState<Error>()
   useChart(questions.length > 0 && panel.view === 'graph') // while the server answers
   const [naming, setNaming] = useState(false)
@@ -99,7 +100,7 @@ export function PanelView(p: Props) {
   ), [answers, panel.view, panel.drawing, panel.unit, panel.exemplars, panel.layout, worded.styles, panel.link, texts.length, JSON.stringify(detailsOf(panel))])
 
   return (
-    <section class="card panel" aria-label={`Expression ${p.index + 1}`}>
+    <section class={old ? 'card panel old' : 'card panel'} aria-label={`Expression ${p.index + 1}`}>
       {worded.title && <header><h2>{visible(worded.title)}</h2></header>}
       <Remarks panel={panel} answers={answers} />
       {texts.map((text, i) => (

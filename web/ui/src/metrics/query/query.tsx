@@ -6,6 +6,8 @@ import { useRestricted } from '../../shared/access'
 import { midnightMs, type Range } from '../../graph/answers'
 import { withMetric } from '../../graph/variables'
 import { ApiError } from '../../shared/api'
+import type { Pace } from '../../graph/results'
+import { giveUpMs, retryMs, useStanding } from '../../shared/load'
 import { PanelView, useForms } from './panel'
 import { Problem } from '../../shared/parts'
 import { decodeQuery, encodeQuery, newPanel, panelsMax, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from '../../shared/route'
@@ -19,7 +21,7 @@ import '../../graph/views.css'
 const ranges = ['1m', '5m', '15m', '30m', '1h', '3h', '6h', '12h', '1d', '2d', '7d', '30d', '90d']
 const pointsMin = 360 // With fewer, a phone would have longer rate windows than in Grafana, and so other numbers.
 const refreshes = ['', '5s', '10s', '30s', '1m', '5m']
-const giveUpMs = 300e3 // A connection may die without a sign. The server ends a query far earlier by default.
+const currentMaxMs = 60e3 // With a slower refresh, the page shows the age of its values.
 
 // including adds a dashboard's own value to a menu.
 const including = (menu: string[], value: string) => (value === '' || menu.includes(value) ? menu : [...menu, value])
@@ -61,20 +63,24 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
     setTick((n) => n + 1)
   }
   // A refresh would give up the queries under way: one that takes longer never had an answer.
-  const underWay = useRef(0)
+  const pace = useRef<Pace>({ underWay: 0, unreached: 0 }).current
+  const every = parseDuration(state.refresh)
   useEffect(() => {
-    const every = parseDuration(state.refresh)
-    if (!every) return
     const refresh = () => {
-      if (!document.hidden) setNow((asked) => (underWay.current === 0 || Date.now() - asked > giveUpMs ? Date.now() : asked))
+      if (!document.hidden) setNow((asked) => (pace.underWay === 0 || Date.now() - asked > giveUpMs ? Date.now() : asked))
     }
+    const retry = setInterval(() => pace.unreached > 0 && refresh(), retryMs)
+    if (!every) return () => clearInterval(retry)
     const timer = setInterval(refresh, every)
     document.addEventListener('visibilitychange', refresh)
     return () => {
+      clearInterval(retry)
       clearInterval(timer)
       document.removeEventListener('visibilitychange', refresh)
     }
-  }, [state.refresh])
+  }, [every])
+  const asksNothing = state.panels.every((panel) => panel.expr.trim() === '')
+  useStanding({ askedAt: now, old: false, again: asksNothing || (every && every <= currentMaxMs) ? undefined : run })
 
   const setRange = (from: string, to: string) => {
     change({ ...state, from: fixedTime(from, utc), to: fixedTime(to, utc) }, pushRoute)
@@ -127,7 +133,7 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
   const zoomTo = (from: number, to: number) => absolute(from * 1000, to * 1000)
   const at = parseTime(state.to, second, utc) ?? second
   const since = parseTime(state.from, second, utc) ?? second
-  return { range: typeof range === 'string' ? null : range, since, at, tick, underWay, run, shift, zoomTo, toolbar }
+  return { range: typeof range === 'string' ? null : range, since, at, tick, pace, run, shift, zoomTo, toolbar }
 }
 
 export function QueryPage({ route }: { route: Route }) {
@@ -153,7 +159,7 @@ export function QueryPage({ route }: { route: Route }) {
     numbers.inUse.splice(i, 1)
     change({ ...state, panels: state.panels.toSpliced(i, 1) })
   }
-  const { range, since, at, tick, underWay, run, shift, zoomTo, toolbar } = useTimes(state, change)
+  const { range, since, at, tick, pace, run, shift, zoomTo, toolbar } = useTimes(state, change)
   useChange(route, () => { setState(current()); run() })
   const menus = useMenus(state.variables, { range, since, at, tick })
   const [defining, setDefining] = useState(false)
@@ -164,7 +170,7 @@ export function QueryPage({ route }: { route: Route }) {
   }
   const several = state.panels.length > 1
   const editor = (panel: Panel, i: number) => (
-    <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} since={since} at={at} tick={tick} underWay={underWay}
+    <PanelView key={numbers.inUse[i]} index={i} panel={panel} range={range} since={since} at={at} tick={tick} pace={pace}
       variables={menus.all} bindings={menus.bindings} onZoom={zoomTo} onPan={shift} onClose={several ? () => remove(i) : undefined}
       onChange={(p) => setPanel(i, p)} onRewrite={(p) => { setPanel(i, p, pushRoute); run() }} onRun={run} />
   )

@@ -3,7 +3,7 @@
 import { useEffect, useMemo, useRef } from 'preact/hooks'
 import type { Question, Range } from '../../graph/answers'
 import { fill, fillText, fillTimes, timeless, type Bindings, type Clock } from '../../graph/variables'
-import { useData } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
 import type { Panel } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { parseDuration } from '../../shared/time'
@@ -28,7 +28,7 @@ export const expressions = (panel: Panel) => [panel.expr, ...panel.more]
 // last one that it knew, or Grafana's default, and tries again with the next range.
 function useIntervals(exprs: string[] | undefined, at: number, range: Range | null) {
   const known = useRef<number | undefined>(undefined)
-  const state = useData(exprs && JSON.stringify([exprs, Math.floor(at / measureAgainMs)]), async (signal) => {
+  const state = useLookup(exprs && JSON.stringify([exprs, Math.floor(at / measureAgainMs)]), async (signal) => {
     const { scrapeSeconds, scrapeSecondsMin, intervalsFor } = await import('../../graph/intervals')
     const found = await scrapeSeconds(exprs!, at).catch(() => undefined)
     signal.throwIfAborted()

@@ -7,14 +7,15 @@ import { createDashboard, updateDashboard, useSaving } from '../../graph/changes
 import { NameField } from '../../graph/naming'
 import { useAccess } from '../../shared/access'
 import { beginning, counted, visible } from '../../shared/format'
-import { Problem, useData } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Problem } from '../../shared/parts'
 import type { QueryState } from '../../shared/route'
 
 interface Props { state: QueryState; bindings?: Bindings; onChange(next: QueryState): void; onClose(): void }
 
 export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const refusal = mayNotSave(useAccess().data)
-  const list = useData('views', listViews)
+  const list = useLookup('views', listViews)
   const [target, setTarget] = useState('') // empty for a new dashboard
   const [name, setName] = useState('')
   const { run, error, dismiss } = useSaving()

@@ -3,7 +3,8 @@
 import { useState } from 'preact/hooks'
 import { get, type Labels } from '../../shared/api'
 import { count, counted, visible } from '../../shared/format'
-import { Card, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Problem } from '../../shared/parts'
 import { masked, ruleText, TargetRow, verdict, type Rule } from './relabelling'
 
 interface Target { discoveredLabels: Labels; rule: number; value: string }

@@ -4,7 +4,8 @@ import { useState } from 'preact/hooks'
 import { get } from '../../shared/api'
 import { count, counted, visible } from '../../shared/format'
 import { Listing, State } from '../../shared/listing'
-import { Card, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card } from '../../shared/parts'
 import { formatRoute } from '../../shared/route'
 
 interface Endpoint { scrapePool: string; targets: number; reason?: string }

@@ -4,7 +4,8 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { post, type Labels } from '../../shared/api'
 import { beginning, labelPair, quoted, visible } from '../../shared/format'
-import { Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Problem } from '../../shared/parts'
 import '../../graph/why.css'
 
 export interface Rule {

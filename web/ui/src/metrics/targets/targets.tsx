@@ -8,10 +8,10 @@ import { count, formatNumber, visible } from '../../shared/format'
 import { Listing } from '../../shared/listing'
 import { Monitors, useMonitors } from './monitors'
 import { OmittedJobs } from '../../shared/omitted'
-import { Card, Facts, Problem, useData, Warnings } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Facts, Problem, Warnings } from '../../shared/parts'
 import { masked, pair, TargetRow } from './relabelling'
 import { formatRoute, replaceRoute, type Route } from '../../shared/route'
-import { usePolled } from '../../shared/stale'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
 import '../../shared/operate.css'
@@ -59,7 +59,7 @@ export function TargetsPage({ route }: { route: Route }) {
     setFilters(next)
     replaceRoute('targets', new URLSearchParams(Object.entries(next).filter(([, value]) => value !== '')))
   }
-  const active = usePolled('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
+  const active = useData('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
   const listed = useData('jobs', (signal) => get<{ jobs: Job[] }>('targets/dropped', {}, signal), 5000)
   const monitors = useMonitors()
   const foreign = scrapesOf(useAccess().data)
@@ -71,7 +71,6 @@ export function TargetsPage({ route }: { route: Route }) {
   const of = (h: string) => count(all.filter((t) => t.health === h).length)
   return (
     <>
-      {active.stale}
       <Problem error={active.error ?? listed.error ?? monitors.error} />
       <Warnings all={active.warnings} />
       <Facts rows={[

@@ -6,7 +6,8 @@ import { colour } from '../../graph/colours'
 import { band } from '../../graph/shading'
 import { area, path } from '../../metrics/explore/path'
 import { about, count, visible, type Unit } from '../../shared/format'
-import { breakable, useData, Warnings } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { breakable, Warnings } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
 import { chooseSubjects, seriesMax, type Subject } from './subjects'
@@ -18,7 +19,7 @@ const emptyEveryMs = 10000 // A new server stores its first samples within secon
 
 // Glances shows its children until it knows its graphs, and then tells their number.
 export function Glances({ children, onChosen }: { children: ComponentChildren; onChosen(graphs: number): void }) {
-  const { data, error, again } = useData('subjects', async (signal) => {
+  const { data, error, again } = useLookup('subjects', async (signal) => {
     await whenSeen(signal)
     return { data: await chooseSubjects(inventory(signal)) }
   }, chooseEveryMs)

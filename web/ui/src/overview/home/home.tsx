@@ -5,7 +5,7 @@ import { get } from '../../shared/api'
 import { useHasApplications } from '../../shared/applications'
 import { beginning, count, visible } from '../../shared/format'
 import { Prose } from '../../shared/manuallinks'
-import { useData } from '../../shared/parts'
+import { useCode, useData } from '../../shared/load'
 import { applicationsViewLink, hostsViewLink, listViews, nodeViewLink, servicesViewLink, viewLink } from '../../graph/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from '../../shared/report'
 import { useStored } from '../../shared/store'
@@ -45,7 +45,7 @@ export function HomePage() {
 // Graphs keeps the room that they took at the last visit, so that the tiles do not jump.
 function Graphs() {
   const [expected, setExpected] = useStored('homeGraphs', 6)
-  const { data: code, error } = useData('glances', async () => ({ data: await import('./glances') }))
+  const { data: code, error } = useCode(() => import('./glances'))
   if (error) return <p class="warning">The graphs did not load. Reload the page.</p>
   const room = Array.from({ length: expected }, (_, i) => <div key={i} class="card" />)
   return <div class="glances">{code ? <code.Glances onChosen={setExpected}>{room}</code.Glances> : room}</div>

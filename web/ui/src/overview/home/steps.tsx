@@ -2,12 +2,13 @@
 
 import { get } from '../../shared/api'
 import { Manual } from '../../shared/manuallinks'
-import { Card, useData } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Card } from '../../shared/parts'
 import { useStored } from '../../shared/store'
 
 export function FirstSteps() {
   const [hidden, setHidden] = useStored('stepsHidden', false)
-  const { data: fresh } = useData(hidden ? undefined : 'fresh', async (signal) => {
+  const { data: fresh } = useLookup(hidden ? undefined : 'fresh', async (signal) => {
     const { data } = await get<unknown[]>('series', { 'match[]': 'up{job!="varve"}', limit: 1 }, signal)
     return { data: data.length === 0 }
   })

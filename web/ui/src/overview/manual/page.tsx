@@ -1,7 +1,8 @@
 // The manual, from the Markdown files in the binary.
 
 import { useEffect, useMemo, useRef } from 'preact/hooks'
-import { Problem, useData } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Problem } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { manualLink } from '../../shared/manuallinks'
 import { anchor, isPage, markdown } from './markdown'
@@ -41,7 +42,7 @@ export function ManualPage({ route }: { route: Route }) {
 }
 
 function Page({ page, section }: { page: string; section: string | null }) {
-  const { data: text, error } = useData(page, async (signal) => ({ data: await load(page, signal) }))
+  const { data: text, error } = useLookup(page, async (signal) => ({ data: await load(page, signal) }))
   const content = useMemo(() => markdown(text ?? '', page), [text])
   useEffect(() => {
     const heading = document.getElementById(`section-${section}`)
@@ -88,7 +89,7 @@ function count(hits: number) {
 
 function Found({ search }: { search: string }) {
   const words = wordsOf(search)
-  const { data: hits, error } = useData(search, async (signal) => ({ data: find(await loadSections(signal), words, guides) }))
+  const { data: hits, error } = useLookup(search, async (signal) => ({ data: find(await loadSections(signal), words, guides) }))
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => heading.current?.focus(), [])
   return (

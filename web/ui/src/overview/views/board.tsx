@@ -16,7 +16,8 @@ import { useTimes, type Times } from '../../metrics/query/query'
 import { useQuestions } from '../../metrics/query/questions'
 import { useAccess } from '../../shared/access'
 import { series } from '../../shared/data'
-import { Problem, useData, Warnings } from '../../shared/parts'
+import { useLookup } from '../../shared/load'
+import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, newPanel, type QueryState, type Route } from '../../shared/route'
 import { useChange } from '../../shared/store'
 import { parseTime } from '../../shared/time'
@@ -136,7 +137,7 @@ function useDeployments({ deployments, variables, panels }: QueryState, times: T
   const intervals = new Set(panels.filter((p) => p.view === 'graph').map((p) => p.min_interval))
   const panel = { ...newPanel(deployments), min_interval: intervals.size === 1 ? [...intervals][0] : undefined }
   const [question] = useQuestions({ panel, variables, bindings, ...times }, true)
-  return useData(question && JSON.stringify([question.expr, question.range, times.tick]), async (signal) => {
+  return useLookup(question && JSON.stringify([question.expr, question.range, times.tick]), async (signal) => {
     const { data, warnings } = await ask(question, signal).catch((error: Error) => {
       if (!signal.aborted) error.message = `the expression for deployments: ${error.message}`
       throw error

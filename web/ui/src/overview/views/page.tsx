@@ -4,7 +4,8 @@ import { useEffect, useMemo } from 'preact/hooks'
 import { scrapesOf, useAccess } from '../../shared/access'
 import { visible } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
-import { Card, Problem, useData, Warnings } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { Card, Problem, Warnings } from '../../shared/parts'
 import { formatRoute, inDialect, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { ViewList } from './list'
@@ -37,7 +38,7 @@ export function ViewsPage({ route }: { route: Route }) {
 
 // Imported goes on to the dashboard that had a uid in Grafana. The links of imported tables lead here.
 function Imported({ uid, route }: { uid: string; route: Route }) {
-  const { data, error } = useData('views', listViews)
+  const { data, error } = useLookup('views', listViews)
   const name = data?.views.find((view) => view.uid === uid)?.name
   useEffect(() => {
     const others = [...route.parameters].filter(([key]) => key !== 'uid' && key !== 'name')

@@ -7,7 +7,6 @@ import { movePanel } from '../../graph/sections'
 import { fillText } from '../../graph/variables'
 import { Problem } from '../../shared/parts'
 import type { Panel } from '../../shared/route'
-import { Stale } from '../../shared/stale'
 import { fullWidth } from '../../shared/view'
 import { useSaving } from '../../graph/changes'
 import { menuButtonId } from './edit/menu'
@@ -63,8 +62,6 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
     redraw({})
     setTimeout(() => document.getElementById(menuButtonId(returnTo.index))?.focus())
   }, [returnTo])
-  const [stale, setStale] = useState<Record<number, number | undefined>>({}) // by the saved place of the panel
-  const staleTimes = Object.values(stale).filter((time) => time !== undefined)
   const thrifty = panels.length >= thriftyFromPanels || panels.some((p) => p.section)
   const move = (index: number, by: -1 | 1) => {
     const [next, place] = movePanel(panels, index, by)
@@ -75,8 +72,7 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
   const show = (panel: Placed, figure: boolean) => (
     <Shown key={[panel.saved, panel.expr, panel.more].join()} {...shared} panel={panel} figure={figure} thrifty={thrifty}
       menu={!arranging && !moved && menuFor?.(panel.saved)}
-      mover={arranging && <MoveButtons name={panel.title || panel.expr} index={panels.indexOf(panel)} panels={panels} onMove={move} />}
-      onStale={(since) => setStale((old) => (old[panel.saved] === since ? old : { ...old, [panel.saved]: since }))} />
+      mover={arranging && <MoveButtons name={panel.title || panel.expr} index={panels.indexOf(panel)} panels={panels} onMove={move} />} />
   )
   const grid = (own: Placed[]) => {
     // A legend that is a table needs wider panels, and four graphs look best two by two.
@@ -97,7 +93,6 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
   return (
     <>
       {arranging && <OrderForm onClose={arranging.onClose} onSave={moved && (() => moved.onSave(moved.panels))} />}
-      {staleTimes.length > 0 && <Stale since={Math.min(...staleTimes)} />}
       {sections.map((s) => (
         <div key={s.key} class={state.saved ? 'section saved' : 'section'}>
           <SectionHead {...s} title={s.title && fillText(s.title, bindings, state.variables)} />

@@ -8,7 +8,8 @@ import { getView, mayNotSave, toState, viewLink, type SavedView } from '../../gr
 import { keepPanels } from '../../graph/sections'
 import { useAccess } from '../../shared/access'
 import { visible } from '../../shared/format'
-import { Problem, useData, Warnings } from '../../shared/parts'
+import { useCode, useData } from '../../shared/load'
+import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Route } from '../../shared/route'
 import type { SavedPanel, Variable } from '../../shared/view'
 import { Board } from './board'
@@ -25,7 +26,7 @@ const noticeMs = 12_000
 type Report = Pick<Change, 'text' | 'at'>
 
 // useEditor downloads the code of the editor once it is wanted, so that people who only look at dashboards never load it.
-const useEditor = (wanted: boolean) => useData(wanted ? 'editor' : undefined, async () => ({ data: await import('./edit/editor') }))
+const useEditor = (wanted: boolean) => useCode(() => import('./edit/editor'), wanted)
 
 // withEdit returns the current URL with another value of edit, or without it, and optionally with another dashboard name. The time
 // range and the variables stay.

@@ -15,7 +15,6 @@ import { changedLink } from '../../shared/changedlink'
 import { beginning, count, visible, type Unit } from '../../shared/format'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
-import { lateMs } from '../../shared/stale'
 import { formatDuration } from '../../shared/time'
 import { legendName } from '../../shared/view'
 import { DeploymentLines, type Deployment } from './deployments'
@@ -31,7 +30,6 @@ interface Props extends Shared {
   mover?: ComponentChildren
   menu?: ComponentChildren
   preview?: { onUnits(derived: Unit[]): void; onRewrite(texts: string[]): void } // in the editor
-  onStale?(since?: number): void // with the time of the last answers while newer ones are late or fail
 }
 
 function hasUnit(p: Panel): boolean {
@@ -39,22 +37,14 @@ function hasUnit(p: Panel): boolean {
   return p.unit !== '' || (readsStyles && expressions(p).every((_, i) => p.styles?.[i]?.unit))
 }
 
-export function Shown({ panel, state, times, bindings, deployments, dashboard, figure, thrifty, mover, menu, preview, onStale }: Props) {
+export function Shown({ panel, state, times, bindings, deployments, dashboard, figure, thrifty, mover, menu, preview }: Props) {
   const asking = { panel, variables: state.variables, bindings, ...times }
   const questions = useQuestions(asking, hasUnit(panel))
   const worded = useWording(asking, questions[0]?.clock)
   const together = thrifty && panel.view !== 'plan'
   const asker = dashboard ? { dashboard, panel: panel.title ?? '' } : undefined
   const askAll: typeof askEach = (all, signal) => (together ? askTogether : askEach)(all.map((q) => ({ ...q, asker })), signal)
-  const { answers, failures, askedAt, tookMs, kept, cancel } = useAnswers(questions, times.underWay, false, askAll)
-  useEffect(() => {
-    if (!onStale || (!kept && !cancel)) return
-    const timer = setTimeout(() => onStale(askedAt), kept ? 0 : lateMs(tookMs))
-    return () => {
-      clearTimeout(timer)
-      onStale()
-    }
-  }, [askedAt, kept, kept || !!cancel])
+  const { answers, failures } = useAnswers(questions, times, false, askAll)
   useEffect(() => preview?.onUnits(derivedUnits(answers, panel)), [answers, panel.drawing])
   const [error, setError] = useState<Error>()
   const [described, setDescribed] = useState(false)

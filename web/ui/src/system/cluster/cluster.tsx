@@ -12,7 +12,8 @@ import {
   condition, connected, follow, judge, judgeCopies, lags, lagText, list, present, secondsLeft, shardsOf, trouble, withCopies,
   type Trail, type Trouble, type Verdict,
 } from './nodes'
-import { Card, Facts, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Facts, Problem } from '../../shared/parts'
 import { Placements, Transactions } from './placed'
 import { LayoutsCard, Planner } from './plans'
 import { Moves, Replacements, Shards, Spares } from './shards'

@@ -6,7 +6,8 @@ import { get, type Layout, type Layouts, type Plan, type Sharding } from '../../
 import { lasting } from '../../shared/duration'
 import { about, count, counted, visible } from '../../shared/format'
 import { list } from './nodes'
-import { Card, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Problem } from '../../shared/parts'
 import { slots } from './shards'
 
 // namesMax bounds the tenants that a row names.

@@ -3,7 +3,8 @@
 import { get, metrics, type Damage, type DamagedPart } from '../../shared/api'
 import { count, counted, formatNumber, percentage } from '../../shared/format'
 import { Manual } from '../../shared/manuallinks'
-import { Card, Problem, useData } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { Card, Problem } from '../../shared/parts'
 import { formatTime } from '../../shared/time'
 
 type Metrics = Map<string, number>
@@ -36,7 +37,7 @@ const partsShown = 100
 export function Damaged({ since, utc }: { since: string; utc: boolean }) {
   const own = useData('metrics', metrics, 10000)
   const found = own.data ? damaged(own.data) : []
-  const more = useData(found.length > 0 ? 'damage ' + found.join() : undefined, (signal) => get<{ damage?: Damage }>('status/tsdb/blocks', {}, signal))
+  const more = useLookup(found.length > 0 ? 'damage ' + found.join() : undefined, (signal) => get<{ damage?: Damage }>('status/tsdb/blocks', {}, signal))
   const parts = more.data?.damage?.parts ?? []
   if (found.length === 0) return <Problem error={own.error} />
   return (

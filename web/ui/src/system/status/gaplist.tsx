@@ -6,7 +6,8 @@ import { change, get, remove, type Access } from '../../shared/api'
 import { visible } from '../../shared/format'
 import { Prose } from '../../shared/manuallinks'
 import type { Gap } from '../../shared/gaps'
-import { Card, Long, Problem, useData, Warnings } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Long, Problem, Warnings } from '../../shared/parts'
 import { gapTimes, gapTitle } from '../../graph/shading'
 
 interface Listed extends Gap { id: string; tenant?: string; text: string; advice?: string; matchers?: string; names?: string[]; accepted?: boolean }

@@ -2,7 +2,8 @@
 
 import { get, type MemoryBasis, type MemoryShares, type MemoryStatus } from '../../shared/api'
 import { count, counted, formatNumber } from '../../shared/format'
-import { Card, Problem, useData } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { Card, Problem } from '../../shared/parts'
 import { holderName } from './holders'
 
 // summary says in a sentence how much is taken, and whether somebody waits for it.
@@ -30,7 +31,7 @@ export function reason(b: MemoryBasis, node: Pick<MemoryShares, 'limitBytes' | '
 }
 
 export function MemoryReason({ goBytes }: { goBytes: number }) {
-  const { data } = useData('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal))
+  const { data } = useLookup('basis', (signal) => get<MemoryStatus>('status/memory', {}, signal))
   return data?.basis && data.node ? <p class="note">{reason(data.basis, data.node, goBytes)}</p> : null
 }
 

@@ -3,7 +3,8 @@
 import { get } from '../../shared/api'
 import { about, count, visible } from '../../shared/format'
 import { list } from '../cluster/nodes'
-import { Card, Problem, useData, Warnings } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Problem, Warnings } from '../../shared/parts'
 import type { When } from '../../shared/time'
 
 interface Pair {

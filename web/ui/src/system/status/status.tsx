@@ -8,7 +8,8 @@ import { GapList } from './gaplist'
 import { goLimit, Memory, MemoryReason } from './memory'
 import { OmittedConfiguration } from '../../shared/omitted'
 import { Pairs } from './pairs'
-import { Facts, Problem, useData } from '../../shared/parts'
+import { useData, useLookup } from '../../shared/load'
+import { Facts, Problem } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { Settings, useSettings } from './settings'
 import { useUTC } from '../../shared/store'
@@ -20,7 +21,7 @@ type Facts = Record<string, string | number | boolean>
 export function StatusPage({ route }: { route: Route }) {
   const [utc] = useUTC()
   const { data: access } = useAccess()
-  const build = useData('build', (signal) => get<Facts>('status/buildinfo', {}, signal))
+  const build = useLookup('build', (signal) => get<Facts>('status/buildinfo', {}, signal))
   const run = useData('runtime', (signal) => get<Facts>('status/runtimeinfo', {}, signal), 10000)
   const settings = useSettings()
   const paired = Boolean(settings.data?.settings.find((s) => s.name === 'ha.replica-label')?.value)

@@ -2,7 +2,8 @@
 
 import { get } from '../../shared/api'
 import { count, counted, visible } from '../../shared/format'
-import { Card, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card } from '../../shared/parts'
 
 type Status = { state: 'none' } | {
   state: 'copying' | 'waiting' | 'done'; folder: string; parts: number; pending: number; percent: number; part?: string; error?: string

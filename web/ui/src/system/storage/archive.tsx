@@ -2,7 +2,8 @@
 
 import { get } from '../../shared/api'
 import { count, formatNumber } from '../../shared/format'
-import { Card, Problem, useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
+import { Card, Problem } from '../../shared/parts'
 import { formatTime } from '../../shared/time'
 
 // Days is neighbouring days of a tenant in one state. Its end is exclusive.

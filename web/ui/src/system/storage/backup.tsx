@@ -4,7 +4,7 @@ import { get } from '../../shared/api'
 import { lasting } from '../../shared/duration'
 import { formatNumber } from '../../shared/format'
 import type { Remark } from './health'
-import { useData } from '../../shared/parts'
+import { useData } from '../../shared/load'
 
 export interface BackupStatus {
   to: string

@@ -6,7 +6,7 @@
 import { fill, timeless } from '../../../graph/variables'
 import { get, queryInstant } from '../../../shared/api'
 import { series } from '../../../shared/data'
-import { useData } from '../../../shared/parts'
+import { useLookup } from '../../../shared/load'
 import { workloads, type Cadvisor } from './pods'
 
 const searchedDays = 7
@@ -19,7 +19,7 @@ const hasSeries = async (match: string, fromMs: number, toMs: number, signal: Ab
 
 // useHasKubernetes tells the list of dashboards whether to offer Kubernetes, and asks again every 30 seconds. It is false if its
 // request fails. The page's other requests show such an error.
-export const useHasKubernetes = () => !!useData('kubernetes', async (signal) =>
+export const useHasKubernetes = () => !!useLookup('kubernetes', async (signal) =>
   ({ data: await hasSeries('kube_pod_owner', Date.now() - searchedDays * 86400e3, Date.now(), signal) }), 30000).data
 
 // findClusters returns the values of the label cluster, with '' first if some series lack that label. It looks back at least a day, so

@@ -1,0 +1,159 @@
+// The one way to load. Each load tells the page how current it is, and the frame shows that (frame/age.tsx).
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { ApiError, NoResponse, type Reply } from './api'
+
+type Load<T> = (signal: AbortSignal) => Promise<Reply<T>>
+
+export interface Loaded<T> { data?: T; warnings?: string[]; error?: Error; loading: boolean; again(): void }
+
+// State keeps the last data after a failure. key and askedAt belong to that data.
+interface State<T> extends Omit<Loaded<T>, 'again'> { key?: string; askedAt?: number; tookMs?: number }
+
+// Standing is what a load tells the page.
+export interface Standing {
+  askedAt?: number // of the values that are shown, if there are any
+  old: boolean // newer values have failed, or are late
+  error?: Error
+  again?(): void // set if the values do not refresh by themselves
+}
+
+const quickMs = 500
+export const retryMs = 5000
+export const giveUpMs = 300e3 // A connection may die without a sign. The server ends a query far earlier by default.
+
+// isOutage tells a server that is away, or a proxy that says so, from one that refuses a request.
+export const isOutage = (error?: Error) => error instanceof NoResponse || (error instanceof ApiError && error.status === 502)
+
+const isRefusal = (error?: Error) => error instanceof ApiError && error.status < 500
+
+// useData loads values that change: when its key changes, and again every so many milliseconds. Without a key it asks nothing.
+// The values are old while newer ones fail or are late. Values that do not refresh show their age.
+export function useData<T>(key: string | undefined, load: Load<T>, every = 0): Loaded<T> & { old: boolean } {
+  const { state, waiting, again } = useRequests(key, load, every)
+  const { error, loading, askedAt, tookMs } = state
+  // What was found for another key is no old answer to a request that the server refuses.
+  const shown = askedAt !== undefined && (state.key === key || !isRefusal(error))
+  // A first answer may rightly take long, unless it is one that the page asks for again and again.
+  const late = useLate(waiting && (shown || every > 0), tookMs)
+  const old = late || (shown && !!error)
+  useStanding({ askedAt: shown ? askedAt : undefined, old, error, again: every > 0 ? undefined : again })
+  return { ...(shown && { data: state.data, warnings: state.warnings }), error, loading, again, old }
+}
+
+// useLookup is useData for what has no age: a text of the manual, a suggestion, or what a form starts from.
+export function useLookup<T>(key: string | undefined, load: Load<T>, every = 0): Loaded<T> {
+  const { state: { data, warnings, error, loading }, again } = useRequests(key, load, every)
+  return { data, warnings, error, loading, again }
+}
+
+// useCode loads a part of the application when it is wanted.
+export const useCode = <T>(load: () => Promise<T>, wanted = true) => useLookup(wanted ? 'code' : undefined, async () => ({ data: await load() }))
+
+// useRequests has one request open at most. After an outage it asks again by itself.
+function useRequests<T>(key: string | undefined, load: Load<T>, every: number) {
+  const [state, setState] = useState<State<T>>({ loading: true })
+  const [waiting, setWaiting] = useState(false)
+  const [turn, setTurn] = useState(0)
+  useEffect(() => {
+    if (key === undefined) {
+      setWaiting(false)
+      return setState({ loading: false })
+    }
+    const control = new AbortController()
+    let timer: ReturnType<typeof setTimeout>
+    let slow: ReturnType<typeof setTimeout>
+    const run = async () => {
+      const askedAt = Date.now()
+      let pauseMs = every
+      // A quick refresh draws the page once, and not twice.
+      slow = setTimeout(() => setWaiting(true), quickMs)
+      const outcome = await attempt(load, control.signal)
+      if (control.signal.aborted) return
+      clearTimeout(slow)
+      setWaiting(false)
+      if (outcome instanceof Error) {
+        setState((last) => ({ ...last, error: outcome, loading: false }))
+        if (isOutage(outcome)) pauseMs = Math.min(every || retryMs, retryMs)
+      } else {
+        setState({ data: outcome.data, warnings: outcome.warnings, loading: false, key, askedAt, tookMs: Date.now() - askedAt })
+      }
+      if (pauseMs > 0) timer = setTimeout(run, pauseMs)
+    }
+    setState((last) => ({ ...last, loading: true }))
+    void run()
+    return () => {
+      control.abort()
+      clearTimeout(timer)
+      clearTimeout(slow)
+    }
+  }, [key, turn, every])
+  return { state, waiting, again: () => setTurn((n) => n + 1) }
+}
+
+async function attempt<T>(load: Load<T>, signal: AbortSignal): Promise<Reply<T> | Error> {
+  const patience = new AbortController()
+  const timer = setTimeout(() => patience.abort(new NoResponse('The server has not responded in five minutes.')), giveUpMs)
+  try {
+    return await load(AbortSignal.any([signal, patience.signal]))
+  } catch (error) {
+    return error instanceof Error ? error : new Error(String(error))
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+// lateMs is how long a request waits before the page says so. A request that is always slow, or has no answer yet, gets longer.
+const lateMs = (tookMs = Infinity) => Math.min(30_000, Math.max(10_000, 2 * tookMs))
+
+// useLate finds a server that hangs. Only an open request can be late, since a hidden tab seldom asks.
+export function useLate(waiting: boolean, tookMs?: number): boolean {
+  const [late, setLate] = useState(false)
+  useEffect(() => {
+    if (!waiting) return setLate(false)
+    const timer = setTimeout(() => setLate(true), lateMs(tookMs))
+    return () => clearTimeout(timer)
+  }, [waiting])
+  return waiting && late
+}
+
+const loads = new Set<{ current: Standing }>()
+const watchers = new Set<() => void>()
+const tell = () => watchers.forEach((watcher) => watcher())
+
+export const standings = () => [...loads].map((load) => load.current)
+
+// useStanding makes a load count for the page.
+export function useStanding(standing: Standing) {
+  const latest = useRef(standing)
+  latest.current = standing
+  if (standing.old && isOutage(standing.error)) told.add(standing.error!)
+  useEffect(() => {
+    loads.add(latest)
+    tell()
+    return () => {
+      loads.delete(latest)
+      tell()
+    }
+  }, [standing.old])
+}
+
+const told = new WeakSet<Error>()
+
+// isTold reports whether the frame tells of an error, so that no panel needs to repeat it.
+export const isTold = (error: Error) => told.has(error)
+
+// useOld reports whether anything on the page is old. A button that depends on one load alone reads that load's old.
+export function useOld(): boolean {
+  const find = () => standings().some((s) => s.old)
+  const [old, setOld] = useState(find)
+  useEffect(() => {
+    const watcher = () => setOld(find())
+    watchers.add(watcher)
+    watcher()
+    return () => {
+      watchers.delete(watcher)
+    }
+  }, [])
+  return old
+}
