@@ -95,19 +95,18 @@ func (s *Store) apply(batch *kv.Batch, term uint64) error {
 // propose returns once the fate of an entry is known.
 func (s *Store) propose(data []byte) error {
 	void, err := s.group.Propose(context.Background(), data, nil)
-	switch {
-	case err == nil:
-		err, _ = void.(error)
-		return err
-	case errors.Is(err, log.ErrUnknown):
-		return fmt.Errorf("%w: %w", kv.ErrUnconfirmed, err)
+	if err != nil {
+		return lost(err)
 	}
-	return lost(err)
+	err, _ = void.(error)
+	return err
 }
 
 // lost says in the words of kv why a log did not take something.
 func lost(err error) error {
 	switch {
+	case errors.Is(err, log.ErrUnknown): // It comes first, since its cause may be any of the others.
+		return fmt.Errorf("%w: %w", kv.ErrUnconfirmed, err)
 	case errors.Is(err, log.ErrNotLeader):
 		return fmt.Errorf("%w: %w", kv.ErrNotLeader, err)
 	case errors.Is(err, kv.ErrFull):

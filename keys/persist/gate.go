@@ -203,6 +203,12 @@ func (s *Set) Wait(t Ticket) error {
 	return nil
 }
 
+// Undone reports, after an error of Wait, whether a hold surely has no effect in the cluster, so
+// that the next leader may repeat it. The Ticket must not be joined.
+func (s *Set) Undone(t Ticket) bool {
+	return s.options.Replicas != nil && s.log.Dropped(t.written)
+}
+
 // Save makes all that was unlocked before durable.
 func (s *Set) Save() error {
 	began := s.options.Now()

@@ -19,7 +19,12 @@ func (s *Set) openLog(ctx context.Context, last journal.Segment) error {
 	s.target = logTarget{set: s, next: store}
 	switch {
 	case o.Replicas != nil:
-		s.target.next = replicatedTarget(func(b *kv.Batch) error { return o.Replicas.Commit(ctx, b) })
+		s.target.next = replicatedTarget(func(b *kv.Batch) error {
+			if ctx.Err() != nil { // Commit would give up at once, and leave the batch's fate open.
+				return kv.ErrNotLeader
+			}
+			return o.Replicas.Commit(ctx, b)
+		})
 	case o.TailFiles[0] != nil:
 		var b kv.Batch
 		if last.End == 0 {

@@ -167,12 +167,17 @@ func (b *Broker) current(ctx context.Context) (Engine, error) {
 // wait returns the step's error once it is durable. A refusal waits too: "no such topic" may
 // rest on a deletion that is not safe yet.
 func (o *outcome) wait() error {
-	if o.engine.Set != nil {
-		if err := o.engine.Set.Wait(o.ticket); err != nil {
-			return fmt.Errorf("%w: %v", kv.ErrUnconfirmed, err) //nolint:errorlint // the cause must not read as "nothing was done"
-		}
+	if o.engine.Set == nil {
+		return o.err
 	}
-	return o.err
+	switch err := o.engine.Set.Wait(o.ticket); {
+	case err == nil:
+		return o.err
+	case o.engine.Set.Undone(o.ticket):
+		return fmt.Errorf("%w: %w", ErrUnavailable, kv.ErrNotLeader)
+	default:
+		return fmt.Errorf("%w: %v", kv.ErrUnconfirmed, err) //nolint:errorlint // the cause must not read as "nothing was done"
+	}
 }
 
 func (b *Broker) checkPolicy(e Engine) error {

@@ -145,7 +145,11 @@ func (e *Engine) perform(ctx context.Context, t *Term, s *step) error {
 		case delay.Pending():
 			mayWait = t.Set.Await(&delay)
 		default:
-			return e.conclude(t.Set.Wait(ticket), failure, s.writes)
+			logged := t.Set.Wait(ticket)
+			if logged != nil && t.Set.Undone(ticket) {
+				return kv.ErrNotLeader
+			}
+			return e.conclude(logged, failure, s.writes)
 		}
 	}
 }

@@ -39,6 +39,7 @@ type Writer struct {
 	pending         []byte
 	stamp           int64
 	appended        Position
+	offered         Position // Nothing behind it can have reached the target.
 	written, synced stage
 	crowd           crowd
 	err             error
@@ -110,6 +111,13 @@ func (w *Writer) Written() Position { return Position(w.written.reached.Load()) 
 
 // Synced returns the position up to which the data is durable.
 func (w *Writer) Synced() Position { return Position(w.synced.reached.Load()) }
+
+// Dropped reports whether the Writer has ended, and the data at p is surely not in the log.
+func (w *Writer) Dropped(p Position) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.err != nil && p > w.offered
+}
 
 // NextRow returns the number behind those of all rows written.
 func (w *Writer) NextRow() uint64 { return w.next.Load() }
@@ -194,13 +202,21 @@ func (w *Writer) sync() (Position, error) {
 func (w *Writer) write() (Position, error) {
 	w.mu.Lock()
 	w.gatherLocked()
+	if w.err != nil { // Close came meanwhile, and Dropped may have spoken for the pending data.
+		defer w.mu.Unlock()
+		return 0, w.err
+	}
 	record, stamp, reached := w.pending, w.stamp, w.appended
+	w.offered = reached
 	w.pending, w.spare = w.spare[:0], nil
 	w.mu.Unlock()
 	if err := w.writeRecord(record, stamp); err != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.pending = append(record, w.pending...) // the next try begins a new record
+		if errors.Is(err, kv.ErrNotLeader) && !errors.Is(err, kv.ErrUnconfirmed) {
+			w.offered = w.Written() // A record without its last row does not count.
+		}
 		return 0, fmt.Errorf("write the log: %w", err)
 	}
 	if cap(record) <= keptBytesMax {
