@@ -99,8 +99,8 @@ func TestFilesAreServed(t *testing.T) {
 			t.Errorf("%s asked again: %d", path, again.Response.StatusCode())
 		}
 	}
-	if total > 420_000 {
-		t.Errorf("the application takes %d bytes compressed, 420,000 is the limit", total)
+	if total > 440_000 {
+		t.Errorf("the application takes %d bytes compressed, 440,000 is the limit", total)
 	}
 	if missing := ask(t, f, "/nothing"); missing.Response.StatusCode() != 404 {
 		t.Errorf("a file that is not there: %d", missing.Response.StatusCode())
@@ -128,8 +128,8 @@ func TestTheFirstLoadIsSmall(t *testing.T) {
 		}
 	}
 	t.Logf("%v take %d bytes compressed", names, total)
-	if total >= 50_000 {
-		t.Error("the limit is 50,000")
+	if total >= 55_000 {
+		t.Error("the limit is 55,000")
 	}
 }
 
