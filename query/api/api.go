@@ -33,9 +33,9 @@ type Deps struct {
 	// Undeleted returns a warning about the stores that a request's deletion does not reach, or "". It may be nil.
 	Undeleted func(*fasthttp.RequestCtx) string
 	Gaps      Gaps
-	// Reads records which metrics are read. It needs Gaps.Tenants, and Views, which returns the queries of saved views.
+	// Reads records which metrics are read. It needs Gaps.Tenants, and Views, which reads the queries of saved views.
 	Reads *reads.Recorder
-	Views func(series.TenantID) ([]string, error)
+	Views func(ctx context.Context, tenant series.TenantID, read func(query string) (valid bool)) error
 	// Obstructs returns a function that reports whether a querier made now has come to keep writes waiting. It may be nil.
 	Obstructs func() func() bool
 

@@ -102,7 +102,7 @@ func (a *API) usageQuestion(c *call) (reads.Question, error) {
 		return q, &failure{kindUnavailable, errors.New("this server records no reads")}
 	}
 	if !c.from.Unknown {
-		q.Views, err = a.deps.Views(c.from.Tenant)
+		q.Views = func(ctx context.Context, read func(string) bool) error { return a.deps.Views(ctx, c.from.Tenant, read) }
 	}
-	return q, err
+	return q, nil
 }

@@ -188,7 +188,12 @@ func TestACancelledReportParsesNoFurtherDashboards(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	parsed := 0
-	w.question.Views = []string{"a", "b", "c"}
+	w.question.Views = func(_ context.Context, read func(string) bool) error {
+		for _, query := range []string{"a", "b", "c"} {
+			read(query)
+		}
+		return nil
+	}
 	w.question.Parse = func(text string) (parser.Expr, error) {
 		parsed++
 		cancel()

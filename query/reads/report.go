@@ -38,9 +38,10 @@ type Question struct {
 	Samples storage.Queryable
 	Usage   usage.Source
 	Rules   status.Report
-	Views   []string // the queries of saved views
 	Parse   func(string) (parser.Expr, error)
 	Hold    func(bytes int64) error
+	// Views calls read with the queries of saved views, which are too many to hold at once. It may be nil.
+	Views func(ctx context.Context, read func(query string) (valid bool)) error
 }
 
 // Report is the data of GET /api/v1/status/usage.

@@ -46,13 +46,11 @@ func (s *survey) readStanding(ctx context.Context) error {
 			}
 		}
 	}
-	for _, text := range s.Views {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		s.readQuery(text, Dashboard, false) // A query that does not parse reads nothing.
+	if s.Views == nil {
+		return nil
 	}
-	return nil
+	// A query that does not parse reads nothing.
+	return s.Views(ctx, func(text string) bool { return s.readQuery(text, Dashboard, false) })
 }
 
 // readTemplate reports whether it has understood each call of query in an alert's template.

@@ -107,7 +107,7 @@ func (s *Store) underFormerTitle(tenant series.TenantID, origin Origin) (Entry, 
 	if origin.UID == "" || origin.Named {
 		return Entry{}, nil
 	}
-	all, err := s.List(tenant)
+	all, err := s.withUID(tenant, origin.UID)
 	if err != nil {
 		return Entry{}, err
 	}

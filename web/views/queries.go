@@ -1,6 +1,8 @@
 package views
 
 import (
+	"cmp"
+	"context"
 	"strings"
 
 	"github.com/varve-db/varve/series"
@@ -42,10 +44,26 @@ kube_pod_status_phase kube_pod_status_ready kube_pod_status_reason kube_pod_stat
 const containerMetrics = `info resource_limits resource_requests status_restarts_total status_waiting_reason
 status_last_terminated_exitcode status_last_terminated_reason`
 
-// Queries returns the queries of all views of a tenant, with the metrics of the built-in views.
-// A matcher with a variable matches every value.
-func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
-	all = append(strings.Fields(builtInMetrics), strings.Fields(kubernetesMetrics)...)
+// Queries calls read with the queries of all views of a tenant, and with the metrics of the built-in views, until ctx ends.
+// A matcher with a variable matches every value. Read reports whether the query is valid.
+func (s *Store) Queries(ctx context.Context, tenant series.TenantID, read func(query string) (valid bool)) error {
+	for _, name := range builtInNames() {
+		read(name)
+	}
+	var fault error
+	err := s.walk(tenant, func(key, value []byte) bool {
+		var view View
+		view, fault = decode(key, value)
+		for _, query := range view.queries() {
+			readWidened(query, view.Variables, read)
+		}
+		return fault == nil && ctx.Err() == nil
+	})
+	return cmp.Or(err, fault, ctx.Err())
+}
+
+func builtInNames() []string {
+	all := append(strings.Fields(builtInMetrics), strings.Fields(kubernetesMetrics)...)
 	for _, name := range strings.Fields(containerMetrics) {
 		all = append(all, "kube_pod_container_"+name, "kube_pod_init_container_"+name)
 	}
@@ -54,25 +72,21 @@ func (s *Store) Queries(tenant series.TenantID) (all []string, err error) {
 			all = append(all, name, name+"_count", name+"_sum", name+"_bucket")
 		}
 	}
-	list, err := s.List(tenant)
-	for _, entry := range list {
-		view, err := s.Get(tenant, entry.Name)
-		if err != nil {
-			return nil, err
-		}
-		for _, panel := range view.Panels {
-			for _, query := range panel.Queries {
-				all = append(all, Widen(query, view.Variables)...)
-			}
-		}
-		if view.Deployments != "" {
-			all = append(all, Widen(view.Deployments, view.Variables)...)
-		}
-		for _, variable := range view.Variables {
-			if variable.Match != "" {
-				all = append(all, Widen(variable.Match, view.Variables)...)
-			}
+	return all
+}
+
+// queries returns the texts of a view that read metrics.
+func (v *View) queries() (all []string) {
+	for _, panel := range v.Panels {
+		all = append(all, panel.Queries...)
+	}
+	if v.Deployments != "" {
+		all = append(all, v.Deployments)
+	}
+	for _, variable := range v.Variables {
+		if variable.Match != "" {
+			all = append(all, variable.Match)
 		}
 	}
-	return all, err
+	return all
 }

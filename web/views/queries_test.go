@@ -9,9 +9,20 @@ import (
 	"testing"
 
 	"github.com/varve-db/varve/kv/memkv"
+	"github.com/varve-db/varve/series"
 )
 
 const servicesView = "../ui/src/overview/views/services.ts"
+
+// queriesOf returns all that Queries tries if no query is valid.
+func queriesOf(t *testing.T, s *Store, tenant series.TenantID) (all []string, err error) {
+	t.Helper()
+	err = s.Queries(t.Context(), tenant, func(query string) bool {
+		all = append(all, query)
+		return false
+	})
+	return all, err
+}
 
 // serviceMetrics returns the metrics of probes, units and exporters that a file names outside its comments.
 func serviceMetrics(t *testing.T, path string) []string {
@@ -45,7 +56,7 @@ func TestDeploymentsAreKeptAndCountAsReads(t *testing.T) {
 	s, _ := newStore(t)
 	e := at("shop", 0)
 	put(t, s, e, view, nil)
-	if queries, err := s.Queries(e.Tenant); !slices.Contains(queries, "build_info") {
+	if queries, err := queriesOf(t, s, e.Tenant); !slices.Contains(queries, "build_info") {
 		t.Errorf("build_info is not among %q (%v)", queries, err)
 	}
 }
@@ -110,7 +121,7 @@ func TestTheBuiltInViewReadsItsMetrics(t *testing.T) {
 		}
 	}
 	want = append(want, metricsOfKubernetes(t)...)
-	got, err := New(memkv.New(memkv.Options{}), nil).Queries(0)
+	got, err := queriesOf(t, New(memkv.New(memkv.Options{}), nil), 0)
 	slices.Sort(got)
 	slices.Sort(want)
 	if want = slices.Compact(want); err != nil || !slices.Equal(got, want) {

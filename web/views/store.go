@@ -1,11 +1,12 @@
 package views
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/varve-db/varve/internal/sleep"
@@ -45,16 +46,42 @@ type Entry struct {
 // List returns a tenant's views in the order of their names.
 func (s *Store) List(tenant series.TenantID) ([]Entry, error) {
 	list := []Entry{}
-	var damage error
-	prefix := rowKey(tenant, "")
-	err := kv.Walk(s.rows, prefix, keyspace.PrefixEnd(prefix), func(_ []byte, err error) { damage = err }, func(key, value []byte) bool {
+	err := s.walk(tenant, func(key, value []byte) bool {
 		list = append(list, summarize(key, value))
 		return true
 	})
-	if err = cmp.Or(err, damage); err != nil {
-		return nil, fmt.Errorf("list the views: %w", err)
+	if err != nil {
+		return nil, err
 	}
 	return list, nil
+}
+
+// withUID returns the views that have a UID of Grafana. It decodes only the rows that contain this text. Otherwise
+// the time to import many dashboards would grow with the square of their number.
+func (s *Store) withUID(tenant series.TenantID, uid string) ([]Entry, error) {
+	text, _ := json.Marshal(uid) // A string cannot fail.
+	var found []Entry
+	err := s.walk(tenant, func(key, value []byte) bool {
+		if !bytes.Contains(value, text[1:]) { // A search from the opening quote would stop at each string.
+			return true
+		}
+		if entry := summarize(key, value); entry.UID == uid {
+			found = append(found, entry)
+		}
+		return true
+	})
+	return found, err
+}
+
+// walk visits the rows of a tenant's views until visit returns false.
+func (s *Store) walk(tenant series.TenantID, visit func(key, value []byte) bool) error {
+	var damage error
+	prefix := rowKey(tenant, "")
+	err := kv.Walk(s.rows, prefix, keyspace.PrefixEnd(prefix), func(_ []byte, err error) { damage = err }, visit)
+	if err = cmp.Or(err, damage); err != nil {
+		return fmt.Errorf("list the views: %w", err)
+	}
+	return nil
 }
 
 // Get returns a view, or ErrNotFound.
@@ -100,8 +127,8 @@ func (s *Store) uidAfterPut(tenant series.TenantID, present Entry, sent string) 
 	if present.Version != 0 || sent == "" {
 		return present.UID, nil
 	}
-	all, err := s.List(tenant)
-	if err != nil || slices.ContainsFunc(all, func(other Entry) bool { return other.UID == sent }) {
+	others, err := s.withUID(tenant, sent)
+	if err != nil || len(others) > 0 {
 		return "", err
 	}
 	return sent, nil

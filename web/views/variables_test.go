@@ -25,7 +25,7 @@ func TestAViewWithVariablesIsKeptAndCountsAsReads(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got.Variables, view.Variables) || !reflect.DeepEqual(got.Panels, view.Panels) {
 		t.Errorf("got %+v (%v), want %+v", got, err, view)
 	}
-	queries, err := s.Queries(e.Tenant)
+	queries, err := queriesOf(t, s, e.Tenant)
 	for _, want := range []string{`menu{job=~".*"}`, `rate({instance =~".+", price="$hosts"}[5m])`} {
 		if !slices.Contains(queries, want) {
 			t.Errorf("%s is not among %q (%v)", want, queries, err)

@@ -20,7 +20,7 @@ import (
 // Limits of views. Those of panels and queries are the Query page's.
 const (
 	BytesMax     = 512 << 10 // of one view in JSON
-	PerTenantMax = 200
+	PerTenantMax = 2000
 
 	PanelsMax    = 300
 	QueriesMax   = 40

@@ -35,21 +35,38 @@ func IsBuiltIn(name string) bool { return builtIns[name] != "" }
 
 // Widen returns plain queries that read all that a query can read, whichever values its matchers get.
 // A variable outside of a matcher gets example values, so only some of the queries may parse.
-func Widen(query string, all []Variable) []string {
+func Widen(query string, all []Variable) (forms []string) {
+	readWidened(query, all, func(form string) bool {
+		forms = append(forms, form)
+		return false
+	})
+	return forms
+}
+
+// readWidened calls read with each query of Widen, but leaves out those that read less than a valid one.
+func readWidened(query string, all []Variable, read func(form string) (valid bool)) {
+	if !strings.Contains(query, "$") {
+		read(query)
+		return
+	}
 	var forms []string
 	for choice := range optionsTried {
 		filled, varies := fillExamples(query, all, choice)
 		// The first form includes series without the label, but does not parse if a selector has no other matcher.
 		for _, matcher := range []string{`=~".*"`, `=~".+"`} {
-			if form := replaceMatchers(filled, all, matcher); !slices.Contains(forms, form) {
-				forms = append(forms, form)
+			form := replaceMatchers(filled, all, matcher)
+			if slices.Contains(forms, form) {
+				break
+			}
+			forms = append(forms, form)
+			if read(form) {
+				break
 			}
 		}
 		if !varies {
 			break
 		}
 	}
-	return forms
 }
 
 func replaceMatchers(query string, all []Variable, matcher string) string {
