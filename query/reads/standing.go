@@ -1,6 +1,7 @@
 package reads
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -49,8 +50,10 @@ func (s *survey) readStanding(ctx context.Context) error {
 	if s.Views == nil {
 		return nil
 	}
-	// A query that does not parse reads nothing.
-	return s.Views(ctx, func(text string) bool { return s.readQuery(text, Dashboard, false) })
+	err := s.Views(ctx, func(text string) bool {
+		return ctx.Err() == nil && s.readQuery(text, Dashboard, false) // A query that does not parse reads nothing.
+	})
+	return cmp.Or(err, ctx.Err())
 }
 
 // readTemplate reports whether it has understood each call of query in an alert's template.
