@@ -9,5 +9,6 @@
 // Concurrency: each call of Empty is independent.
 // Invariants: a finding rests only on probes that succeeded. A correction was run, and returned series.
 // A correction keeps the question: it removes no matcher or comparison, and only respells a value.
-// Read why.go first, then parts.go, selector.go, spelling.go, targets.go and join.go.
+// It keeps the scale too: it lengthens no window that multiplies the value, and divides no whole by its parts.
+// Read why.go first, then parts.go, window.go, selector.go, spelling.go, targets.go and join.go.
 package why

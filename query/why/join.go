@@ -114,6 +114,8 @@ func (s *search) join(ctx context.Context, n *parser.BinaryExpr, c scope) {
 			code(left.sets[0].MatchLabels(true, names...).String()), code(right.sets[0].MatchLabels(true, names...).String()))
 	} else if !slices.ContainsFunc(differing, pairsHosts) {
 		f.edits = s.joinEdits(n, differing)
+		f.edits = append(f.edits, s.sumEdits(n, &n.RHS, lacking(left.sets, differing))...)
+		f.edits = append(f.edits, s.sumEdits(n, &n.LHS, lacking(right.sets, differing))...)
 	}
 	s.add(f)
 }
@@ -175,6 +177,7 @@ func difference(name string, left, right []string) string {
 }
 
 // joinEdits has an operator disregard labels: one to one if that works, and else with a group.
+// A group pairs each part with the whole. That suits a share, a factor and a comparison, but no divisor or sum.
 func (s *search) joinEdits(n *parser.BinaryExpr, differing []string) (edits []edit) {
 	m := *n.VectorMatching
 	text := "ignoring (%s)"
@@ -191,9 +194,50 @@ func (s *search) joinEdits(n *parser.BinaryExpr, differing []string) (edits []ed
 		edits = append(edits, edit{text: "use " + code(text+group), query: with(s, n.VectorMatching, m)})
 	}
 	add(m.Card, "")
-	if m.Card == parser.CardOneToOne {
+	if m.Card != parser.CardOneToOne {
+		return edits
+	}
+	eachPart := n.Op == parser.MUL || n.Op.IsComparisonOperator()
+	if eachPart || n.Op == parser.DIV {
 		add(parser.CardManyToOne, " group_left")
+	}
+	if eachPart {
 		add(parser.CardOneToMany, " group_right")
 	}
 	return edits
+}
+
+// lacking returns those names that none of the series has.
+func lacking(sets []labels.Labels, names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return len(valuesOf(sets, name)) > 0 })
+}
+
+// sumEdits adds up the series of a side over the labels that only this side has.
+func (s *search) sumEdits(n *parser.BinaryExpr, side *parser.Expr, own []string) []edit {
+	// Each bucket of a histogram contains those below it.
+	if len(own) == 0 || slices.Contains(own, model.BucketLabel) || n.Op.IsSetOperator() || !counts(*side) {
+		return nil
+	}
+	where := " on the left"
+	if side == &n.RHS {
+		where = " on the right"
+	}
+	text := "use " + code("sum without ("+strings.Join(own, ", ")+")") + where
+	sum := &parser.AggregateExpr{Op: parser.SUM, Expr: *side, Grouping: own, Without: true}
+	return []edit{{text: text, query: with(s, side, parser.Expr(sum))}}
+}
+
+// counts reports whether an expression surely counts something, so that the sum of its series has a meaning.
+func counts(e parser.Expr) bool {
+	switch n := e.(type) {
+	case *parser.ParenExpr:
+		return counts(n.Expr)
+	case *parser.VectorSelector:
+		return strings.HasSuffix(n.Name, "_total") || strings.HasSuffix(n.Name, "_count") || strings.HasSuffix(n.Name, "_sum")
+	case *parser.Call:
+		return slices.Contains([]string{"rate", "irate", "increase"}, n.Func.Name)
+	case *parser.AggregateExpr:
+		return n.Op == parser.COUNT || n.Op == parser.SUM && counts(n.Expr)
+	}
+	return false
 }

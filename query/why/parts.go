@@ -18,6 +18,8 @@ type scope struct {
 	start, end int64
 	computed   bool     // an offset or a range is an expression
 	subqueries []string // the brackets of those around it with their modifiers, the innermost first
+	// caller is the place of the innermost call around it. A window is an argument of that call.
+	caller *parser.Expr
 }
 
 // timing is what moves the steps of a selector or a subquery.
@@ -119,6 +121,7 @@ func (s *search) explain(ctx context.Context, place *parser.Expr, c scope) {
 			s.other(n, n.Op.String(), "")
 		}
 	case *parser.Call:
+		c.caller = place
 		s.call(ctx, n, c)
 	case *parser.BinaryExpr:
 		s.binary(ctx, n, c)
@@ -190,48 +193,6 @@ func (s *search) fullest(ctx context.Context, window parser.Expr, c scope) float
 		return 0
 	}
 	return got.high
-}
-
-var windows = []time.Duration{time.Minute, 5 * time.Minute, 15 * time.Minute, time.Hour, 6 * time.Hour, 24 * time.Hour}
-
-// window adds a finding whose edit is the shortest usual window that spans two intervals of the samples,
-// so that every step has two of them. Failing that, it takes one that holds two samples.
-func (s *search) window(ctx context.Context, place *parser.Expr, c scope, text string) {
-	f := Finding{Kind: KindWindow, Expr: (*place).String(), Text: text}
-	for _, length := range windows {
-		longer := lengthened(*place, length)
-		if longer == nil {
-			continue
-		}
-		samples := s.fullest(ctx, longer, c)
-		if samples >= 3 || samples == 2 && f.edits == nil {
-			f.edits = []edit{{text: "use " + code("["+model.Duration(length).String()+"]"), query: with(s, place, longer)}}
-		}
-		if samples >= 3 {
-			break
-		}
-	}
-	s.add(f)
-}
-
-// lengthened returns a window with another length, or nil unless that is longer.
-func lengthened(window parser.Expr, length time.Duration) parser.Expr {
-	switch n := window.(type) {
-	case *parser.MatrixSelector:
-		if n.Range < length {
-			return &parser.MatrixSelector{VectorSelector: n.VectorSelector, Range: length}
-		}
-	case *parser.SubqueryExpr:
-		if n.Range < length {
-			longer := *n
-			longer.Range = length
-			longer.RangeExpr = nil
-			return &longer
-		}
-	case *parser.ParenExpr:
-		return lengthened(n.Expr, length)
-	}
-	return nil
 }
 
 func (s *search) lacksBuckets(ctx context.Context, e parser.Expr, c scope) bool {
