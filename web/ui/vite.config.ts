@@ -25,7 +25,7 @@ export default defineConfig({
         codeSplitting: {
           groups: [
             { name: 'app', tags: ['$initial'], priority: 2 },
-            { name: 'panels', test: /src\/(graph\/(figures|identity|intervals|links|union)|metrics\/query\/choices|shared\/stale)\.ts/ },
+            { name: 'panels', test: /src\/(graph\/(figures|identity|intervals|links|union)|metrics\/query\/choices)\.ts/ },
             { name: 'shading', test: /src\/graph\/(colours|reduce|shading)\.ts/, priority: 1 },
           ],
         },

@@ -4,7 +4,7 @@ import { graphFor, list, loadPicture, type Subject } from '../src/metrics/explor
 import { oddFirst } from '../src/metrics/explore/odd'
 import { decode, encode } from '../src/metrics/explore/place'
 import { queue } from '../src/metrics/explore/queue'
-import { area, path } from '../src/metrics/explore/path'
+import { area, dots, path } from '../src/metrics/explore/path'
 
 // catalog takes names, and metadata as family=type.
 function catalog(names: string, types = '') {
@@ -119,4 +119,16 @@ it('lists the recordings of built-in alerts only for a search that names them', 
 
 it('fills no area below a missing value', () => {
   expect(area([1, 1, null, 0, 1], 0, 1)).toBe('M0.0 0.0h0.1L25.0 0.0V100H0.0ZM75.0 100.0h0.1L100.0 0.0V100H75.0Z')
+})
+
+it('makes a dot of each value without a neighbour', () => {
+  expect(dots([1, null, 0, 1, null, 0], 0, 1)).toBe('M0.0 0.0h0.1M100.0 100.0h0.1')
+})
+
+it.each([
+  ['cpu usage', 'node_cpu_seconds_total'], ['disk space', 'node_filesystem_avail_bytes'], ['RAM usage', 'node_memory_MemAvailable_bytes'],
+  ['network traffic', 'node_network_receive_bytes_total'],
+])('finds a node exporter’s metric for "%s"', (search, wanted) => {
+  const all = catalog('node_cpu_seconds_total node_disk_io_now node_filesystem_avail_bytes node_memory_MemAvailable_bytes node_network_receive_bytes_total')
+  expect(find(all, search).map((m) => m.name)).toEqual([wanted])
 })

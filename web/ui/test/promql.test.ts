@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { condition, filterBy, splitBy, splitting } from '../src/promql/rewrite'
+import { addsUp } from '../src/promql/sums'
 import { parse } from '../src/promql/syntax'
 import { deriveUnits } from '../src/promql/units'
 
@@ -76,4 +77,16 @@ describe('rewrites', () => {
     ['a > 1 or b > 2', { measured: '(a > 1 or b > 2) or a or b' }],
     ['a > b > 1', { measured: 'a', threshold: { op: '>', value: 1 } }],
   ])('find the threshold of %s', (expr, wanted) => expect(condition(expr)).toEqual(wanted))
+})
+
+it('adds up amounts, and no quantile, ratio or level', () => {
+  const amounts = [
+    'up', 'memory_bytes / 1024', 'rate(cpu_seconds_total[5m]) * 100', 'size_bytes - free_bytes', 'queue > 100', 'a_ratio > bool 0.9',
+    'rate(a_total[5m]) * on (pod) group_left (node) pod_info', 'topk(3, increase(a_total[1h]))', 'changes(a_ratio[1h])', 'job:requests:rate5m',
+  ]
+  const others = [
+    'histogram_quantile(0.99, rate(a_bucket[5m]))', 'rate(a_sum[5m]) / rate(a_count[5m])', '1 - rate(idle_seconds_total[5m])', 'max_over_time(queue[1h])',
+    'latency{quantile="0.9"}', 'probe_duration_seconds', 'hit_ratio', 'job:latency:p99', 'heat_celsius', 'time() - boot', '100 / a', 'sum(',
+  ]
+  expect([...amounts, ...others].filter(addsUp)).toEqual(amounts)
 })

@@ -51,6 +51,12 @@ describe('tables', () => {
     expect(sortRows([null, 1, -1], false, (v) => v)).toEqual([-1, 1, null])
   })
   it('show rows when the list shrinks below the place scrolled to', () => expect(visibleRange(3, 50000, 30)).toEqual([0, 3]))
+  it('name the week in a CSV, and repeat no header', () => {
+    const data: QueryData = { resultType: 'vector', result: [{ metric: { time: 'a', value: 'b', label_time: 'c' }, value: [0, '1'] }] }
+    expect(toCSV([{ expr: 'x', data }, { expr: 'x', data, earlier: true }]).split('\n')).toEqual([
+      'time,week,label_time,label_label_time,label_value,value', '1970-01-01T00:00:00.000Z,current,c,a,b,1', '1970-01-01T00:00:00.000Z,a week before,c,a,b,1', '',
+    ])
+  })
   it('name the expression in a CSV of several', () => {
     const data: QueryData = { resultType: 'vector', result: [{ metric: { a: '1' }, histogram: [1.5, { count: '2', sum: '3' }] }] }
     expect(toCSV([{ expr: 'x', data }, { expr: '-y', data: { resultType: 'scalar', result: [0, '-1'] } }]))

@@ -2,16 +2,17 @@
 // loaded while the server answers.
 
 import type { ComponentChildren } from 'preact'
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useContext, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { caption, valueText, type GraphLine } from './answers'
 import { lineColour } from './colours'
-import { stack, type Heatmap } from '../shared/data'
+import { lonePoints, stack, type Heatmap } from '../shared/data'
 import { about, count, formatNumber, placesFor, seriesName, type Unit } from '../shared/format'
 import type { Gap } from '../shared/gaps'
 import { Legend, ShortLegend } from './legend'
 import { axisEnds, axisMarks, enclosing, mirrored, styledLines, thresholdLines } from './looks'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
+import { AreOld } from './old'
 import { sortRows } from '../shared/rows'
 import { GapKey, Shading } from './shading'
 import { formatTime } from '../shared/time'
@@ -211,6 +212,15 @@ function valueAxis(unit: Unit, narrow: boolean): uPlot.Axis {
   }
 }
 
+const dotPixels = 5
+
+// dotPlaces has the points without a neighbour, and those of lines that would be shorter than a dot is wide.
+function dotPlaces(u: uPlot, index: number): number[] | null {
+  const stepPixels = u.bbox.width / uPlot.pxRatio / u.data[0].length
+  const places = lonePoints(u.data[index], Math.ceil(dotPixels / stepPixels))
+  return places.length > 0 ? places : null
+}
+
 // options are uPlot's; blank tells the lines that keep their place without being seen.
 function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], width: number, setCursor: (i: number | null, u: uPlot) => void): uPlot.Options {
   const muted = cssColour('--muted')
@@ -254,7 +264,7 @@ function options(p: Props, drawn: GraphLine[], blank: Choice, list: Mark[], widt
         label: line.name, scale: line.unit === p.unit ? 'y' : 'right', stroke: blank(line) ? 'transparent' : lineColour(line, p.dark), width: 1.5, spanGaps: false,
         dash: line.earlier ? [4 * devicePixelRatio, 4 * devicePixelRatio] : undefined,
         fill: stacked && !line.earlier ? (blank(line) ? 'transparent' : lineColour(line, p.dark) + '44') : undefined,
-        points: { show: (_u, _i, from, to) => to - from < 2 },
+        points: { show: false, filter: dotPlaces, size: dotPixels, width: 0, fill: blank(line) ? 'transparent' : lineColour(line, p.dark) },
       })),
     ],
     bands: stacked ? drawn.flatMap((line, i) => (i > 0 && !line.earlier && stackName(line) === stackName(drawn[i - 1]) ? [{ series: [i + 1, i] as [number, number] }] : [])) : undefined,
@@ -362,6 +372,7 @@ export function Chart(p: Props) {
   const hidden = useMemo((): Choice => (line) => only.length > 0 && !only.includes(line.key), [only])
   const unit = lines.length < p.lines.length ? (lines[0]?.unit ?? p.unit) : p.unit // A hidden line leaves the left axis to the next one.
   const { host, tip, heat, box } = usePlot({ ...p, unit }, shown, hidden)
+  const old = useContext(AreOld)
   const [span, setSpan] = useState<Span | null>(null)
   const toggle = ({ key }: GraphLine, add: boolean) => {
     if (add) setPicked(only.includes(key) ? only.filter((other) => other !== key) : [...only, key])
@@ -384,9 +395,9 @@ export function Chart(p: Props) {
       {p.gaps.length > 0 && <GapKey gaps={p.gaps} times={p.times} utc={p.utc} />}
       {p.onExplain && p.times.length > 2 && (
         <div class="toolbar slim">
-          <button type="button" aria-expanded={span !== null} onClick={() => setSpan(span ? null : proposal(p.times))}>What changed?</button>
+          <button type="button" disabled={old} aria-expanded={span !== null} onClick={() => setSpan(span ? null : proposal(p.times))}>What changed?</button>
           {span && <span class="note">Drag across the graph, or move the sliders, to mark the range that looks wrong.</span>}
-          {span && <MarkControls times={p.times} span={span} onSpan={setSpan} utc={p.utc} tags={expressionTags(p.lines)}
+          {span && !old && <MarkControls times={p.times} span={span} onSpan={setSpan} utc={p.utc} tags={expressionTags(p.lines)}
             onFind={(index) => p.onExplain!(index, ...span)} />}
         </div>
       )}

@@ -1,16 +1,17 @@
 // Buttons that rewrite an expression: split by a label, filter by a value, expand a recorded name.
 
-import { useMemo } from 'preact/hooks'
+import { useContext, useMemo } from 'preact/hooks'
 import { analysis, type Answer } from './answers'
-import { post } from '../shared/api'
+import { post, type Labels } from '../shared/api'
 import { series, telling } from '../shared/data'
 import { beginning, labelPair, visible } from '../shared/format'
 import { useLookup } from '../shared/load'
 import { formatRoute } from '../shared/route'
+import { AreOld } from './old'
 
 export function FilterButton({ label, value, onFilter }: { label: string; value: string; onFilter(): void }) {
   const name = `Filter by ${labelPair(label, value)}`
-  return <button type="button" class="filter" aria-label={name} title={name} onClick={(e) => { e.stopPropagation(); onFilter() }} />
+  return <button type="button" class="filter" disabled={useContext(AreOld)} aria-label={name} title={name} onClick={(e) => { e.stopPropagation(); onFilter() }} />
 }
 
 const selectorsMax = 8 // each costs a request
@@ -26,23 +27,33 @@ async function commonLabels({ expr, range }: Answer, signal: AbortSignal): Promi
   return lists[0].data.filter((label) => !excluded.includes(label) && lists.every((l) => l.data.includes(label)))
 }
 
+// labelsToSumBy lists the labels that some series share, and that keep apart what must not be added.
+function labelsToSumBy(shown: Labels[]): string[] {
+  const differing = telling(shown)
+  if (shown.length < 2 || differing.includes('__name__') || shown.some((labels) => 'quantile' in labels)) return []
+  // Each bucket of a histogram contains those below it.
+  const candidates = differing.includes('le') ? ['le'] : differing
+  return candidates.filter((label) => new Set(shown.map((labels) => labels[label])).size < shown.length)
+}
+
 export function SplitButtons({ answer, tag, onSplit }: { answer: Answer; tag: string; onSplit(label: string): void }) {
   const { expr, range } = answer
   const key = [expr, Math.floor(range.from / lookupMs), Math.floor(range.to / lookupMs)].join()
-  const { data } = useLookup(key, async (signal) => ({ data: { expr, labels: await commonLabels(answer, signal) } }))
+  const { data } = useLookup(key, async (signal) =>
+    ({ data: { expr, labels: await commonLabels(answer, signal), addsUp: (await analysis()).addsUp(expr) } }))
+  const old = useContext(AreOld)
   const offered = useMemo(() => {
     if (data?.expr !== expr) return []
     const shown = series(answer.data).map((s) => s.metric)
     if (data.labels) return data.labels.filter((label) => !shown.some((labels) => label in labels))
-    const differing = shown.length > 1 ? telling(shown).filter((label) => label !== '__name__') : []
-    return differing.filter((label) => new Set(shown.map((labels) => labels[label])).size < shown.length)
+    return data.addsUp ? labelsToSumBy(shown) : []
   }, [data, answer])
   if (offered.length === 0) return null
   const verb = [data!.labels ? 'Split' : 'Sum', tag, 'by'].filter(Boolean).join(' ')
   return (
     <div class="toolbar slim split">
       {verb}
-      {offered.map((label) => <button type="button" key={label} aria-label={`${verb} ${visible(label)}`} onClick={() => onSplit(label)}>{visible(label)}</button>)}
+      {offered.map((label) => <button type="button" key={label} disabled={old} aria-label={`${verb} ${visible(label)}`} onClick={() => onSplit(label)}>{visible(label)}</button>)}
     </div>
   )
 }
@@ -57,6 +68,7 @@ async function expansions(expr: string) {
 // RecordedNames offers the rule behind each recorded metric of an expression.
 export function RecordedNames({ expr, onExpand }: { expr: string; onExpand(expr: string): void }) {
   const { data } = useLookup(expr, async () => ({ data: await expansions(expr) }))
+  const old = useContext(AreOld)
   if (data?.expr !== expr) return null
   return (
     <>
@@ -64,7 +76,7 @@ export function RecordedNames({ expr, onExpand }: { expr: string; onExpand(expr:
         <div key={e.name} class="toolbar slim split">
           <span><code>{visible(e.name)}</code> is recorded by <a href={formatRoute('rules', new URLSearchParams({ rule: e.name }))}>a rule</a>.</span>
           {'expr' in e
-            ? <button type="button" aria-label={`Replace by its expression: ${visible(e.name)}`} onClick={() => onExpand(e.expr)}>Replace by its expression</button>
+            ? <button type="button" disabled={old} aria-label={`Replace by its expression: ${visible(e.name)}`} onClick={() => onExpand(e.expr)}>Replace by its expression</button>
             : <span>Its expression cannot replace it: {visible(e.obstacle)}.</span>}
           {e.failure && <p class="warning">The rule fails: {visible(beginning(e.failure, 400))}</p>}
         </div>

@@ -3,14 +3,15 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { useAccess, useRestricted } from '../shared/access'
-import { askEach, gapsOf, graphLines, letter, lineUnit, type Answer, type Failure, type Question, type Range } from './answers'
+import { askEach, gapsOf, graphLines, letter, lineUnit, type Answer, type Failure, type GraphLine, type Question, type Range } from './answers'
 import { explain, post, type ExemplarSeries } from '../shared/api'
-import { grid, heatmap, series } from '../shared/data'
+import { grid, heatmap, lonePoints, series } from '../shared/data'
 import { visible, type Unit } from '../shared/format'
-import { isOutage, useCode, useLate, useLookup, useStanding } from '../shared/load'
+import { isOutage, isRefusal, useCode, useLate, useLookup, useStanding } from '../shared/load'
 import { Problem } from '../shared/parts'
 import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
+import { OldNote } from './old'
 import { Table } from './table'
 import { distinctDots, dots, ExemplarList, type Dot } from './traces'
 import type { Place } from './links'
@@ -56,15 +57,18 @@ export function useAnswers(questions: Question[], { pace }: { pace: Pace }, type
     }
   }, [!outage])
   const late = useLate(!!busy, tookMs)
-  // A typed expression that fails or runs long says nothing about the rest of the page.
-  const general = typed ? !!outage : kept || !!outage
-  useStanding({ askedAt, old: general || (late && !typed), error: outage })
+  // A refused expression says nothing about the rest of the page, and nor does a typed one that runs long for the first time.
+  const failing = !!outage || (!!kept && failures.some((f) => !isRefusal(f.error)))
+  const shared = failing || (late && (!typed || answers.length > 0))
+  useStanding({ askedAt, old: shared, error: outage })
   const cancel = () => {
     busy?.abort()
     setBusy(null)
     setOutcome((last) => ({ ...last, kept: true }))
   }
-  return { ...outcome, old: answers.length > 0 && (!!kept || late), cancel: busy ? cancel : undefined }
+  const old = answers.length > 0 && (!!kept || late)
+  const oldNote = old && !shared && <OldNote askedAt={askedAt!} />
+  return { answers, failures, tookMs, old, oldNote, cancel: busy ? cancel : undefined }
 }
 
 // useChart loads the chart's code.
@@ -155,25 +159,36 @@ function Graph({ panel, answers, utc, traceURL, overlayFor, ...actions }: Props 
       {!chart && !error && <p class="empty coming" />}
       {chart && <chart.Chart look={panel} times={times} lines={lines} heat={heat} drawing={panel.drawing} unit={heat ? (chosen ?? first.units.bounds) : lines[0].unit}
         utc={utc} dark={isDark(theme)} gaps={gapsOf(answers)} exemplars={exemplars} traceURL={traceURL} overlay={overlayFor?.(first.range)} {...actions} />}
+      {answers.filter((a) => !a.earlier).map((a) => <IfSparse key={a.index + a.expr} answer={a} lines={lines} compact={actions.compact} />)}
       {exemplars.length > 0 && <ExemplarList list={exemplars} template={traceURL} utc={utc} />}
     </>
   )
 }
 
-function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] {
-  const [list, setList] = useState<Dot[]>([])
-  useEffect(() => {
-    if (!wanted) return setList((old) => (old.length > 0 ? [] : old))
-    const control = new AbortController()
-    const load = async (a: Answer) => {
-      const { data } = await post<ExemplarSeries[]>('query_exemplars', { query: a.expr, dialect: a.dialect, start: a.range.from / 1000, end: a.range.to / 1000 }, control.signal)
-      return dots(data, chosen ?? (a.units.bounds !== 'short' ? a.units.bounds : lineUnit(a) === 'seconds' || lineUnit(a) === 'bytes' ? lineUnit(a) : 'short'))
-    }
-    void Promise.all(answers.filter((a) => !a.earlier).map((a) => load(a).catch(() => []))).then((all) => control.signal.aborted || setList(distinctDots(all.flat())))
-    return () => control.abort()
-  }, [answers, wanted, chosen])
-  return list
+const raggedFromPoints = 3 // without a neighbour, in one line
+
+// IfSparse looks for a window that is too short. That costs a request, so a dashboard looks only where both signs meet.
+function IfSparse({ answer, lines, compact }: { answer: Answer; lines: GraphLine[]; compact?: boolean }) {
+  const ragged = useMemo(() => lines.some((l) => l.index === answer.index && lonePoints(l.values, 3).length >= raggedFromPoints), [lines])
+  const brief = /\[[1-5]?\ds\]/.test(answer.expr)
+  const suspect = answer.data.result.length > 0 && (compact ? ragged && (brief || /\[(60s|1m|2m)\]/.test(answer.expr)) : ragged || brief)
+  const { data: code } = useCode(() => import('./sparse'), suspect)
+  return code ? <code.ShortWindow answer={answer} /> : null
 }
+
+function useExemplars(answers: Answer[], wanted: boolean, chosen?: Unit): Dot[] {
+  const current = answers.filter((a) => !a.earlier)
+  const load = async (a: Answer, signal: AbortSignal) => {
+    const { data } = await post<ExemplarSeries[]>('query_exemplars', { query: a.expr, dialect: a.dialect, start: a.range.from / 1000, end: a.range.to / 1000 }, signal)
+    return dots(data, chosen ?? (a.units.bounds !== 'short' ? a.units.bounds : lineUnit(a) === 'seconds' || lineUnit(a) === 'bytes' ? lineUnit(a) : 'short'))
+  }
+  const key = JSON.stringify([current.map((a) => [a.expr, a.range]), chosen])
+  const { data } = useLookup(wanted ? key : undefined, async (signal) =>
+    ({ data: distinctDots((await Promise.all(current.map((a) => load(a, signal).catch(() => [])))).flat()) }))
+  return data ?? noDots
+}
+
+const noDots: Dot[] = []
 
 // Explained does not wait for the answer: a query that is slow or over a limit has a plan too.
 export function Explained({ question: { expr, range, dialect }, answers }: { question: Question; answers: Answer[] }) {

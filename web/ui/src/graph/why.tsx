@@ -1,5 +1,6 @@
 // Why an answer has no series: the part that is empty, and corrections that the server has tried.
 
+import { useContext } from 'preact/hooks'
 import { useRestricted } from '../shared/access'
 import type { Answer } from './answers'
 import { post } from '../shared/api'
@@ -11,6 +12,7 @@ import { SeesOnly } from '../shared/restricted'
 import { formatRoute } from '../shared/route'
 import '../shared/operate.css' // The first import places a sheet, and those of the pages have to come after this one.
 import { Expression } from '../promql/expression'
+import { AreOld } from './old'
 import './why.css'
 
 interface Correction { text: string; query: string; start?: number; end?: number }
@@ -37,6 +39,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
   const { data, warnings, error } = useLookup(key, (signal) => post<Report>('query_why', { query: expr, dialect, ...times, timeout: 20 }, signal))
   const correct = ({ query, start, end }: Correction) =>
     end === undefined ? onQuery(query) : onRange(start ?? end - (range.to - range.from) / 1000, end)
+  const old = useContext(AreOld)
   const unrestricted = useRestricted() === null
   const missing = data?.findings.filter((f) => missingSeries.includes(f.kind)) ?? []
   return (
@@ -49,7 +52,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
           <p><Coded text={f.text} /> {f.job && unrestricted && <a href={formatRoute('targets', new URLSearchParams({ job: f.job }))}>Show the job’s targets</a>}</p>
           {f.corrections.map((c) => (
             <div key={c.text} class="correction">
-              <button type="button" onClick={() => correct(c)}><span><Coded text={c.text} /></span></button>
+              <button type="button" disabled={old} onClick={() => correct(c)}><span><Coded text={c.text} /></span></button>
               {c.end === undefined && <Expression inline text={c.query} />}
             </div>
           ))}
@@ -66,7 +69,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
 const Coded = ({ text }: { text: string }) => <>{visible(text).split('`').map((part, i) => (i % 2 ? <code key={i}>{part}</code> : part))}</>
 
 function NeverArrived({ metrics }: { metrics: string[] }) {
-  const all = useRefused().data?.senders ?? []
+  const all = useRefused(againMs).data?.senders ?? []
   const named = (series = '') => metrics.find((name) => series.split('{')[0] === name || series.includes(`__name__=${JSON.stringify(name)}`))
   const own = all.find((e) => named(e.series))
   const search = new URLSearchParams(own ? { search: named(own.series)! } : {})

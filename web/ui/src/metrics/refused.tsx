@@ -1,8 +1,8 @@
 // Refused samples: who sent them, and why they were not stored.
 
 import { useState } from 'preact/hooks'
-import { counted, visible } from '../shared/format'
-import { Listing } from '../shared/listing'
+import { counted, formatNumber, visible } from '../shared/format'
+import { Listing, State } from '../shared/listing'
 import { Card, Problem, Warnings } from '../shared/parts'
 import { reasonText, useRefused, type Refusal } from '../shared/refusals'
 import { replaceRoute, type Route } from '../shared/route'
@@ -17,6 +17,19 @@ export function amount(r: Pick<Refusal, 'reason' | 'samples' | 'exemplars' | 're
   const parts = [[r.samples, r.reason === 'unreadable_line' ? 'line' : 'sample'], [r.exemplars ?? 0, 'exemplar']] as const
   const lost = parts.filter(([n]) => n > 0).map(([n, noun]) => counted(n, noun)).join(' and ')
   return lost ? `${lost} in ${requests}` : requests
+}
+
+const quietMinMs = 120e3
+
+// hasEnded reports a row that has been quiet for three of its usual pauses.
+export function hasEnded({ first, last, requests }: Pick<Refusal, 'first' | 'last' | 'requests'>, now: number): boolean {
+  const pauseMs = (Date.parse(last) - Date.parse(first)) / Math.max(1, requests - 1)
+  return now - Date.parse(last) > Math.max(quietMinMs, 3 * pauseMs)
+}
+
+function Course({ r }: { r: Refusal }) {
+  const ago = formatNumber(Math.round((Date.now() - Date.parse(r.last)) / 1000), 'seconds', 2)
+  return hasEnded(r, Date.now()) ? <State text={`ended ${ago} ago`} tone="" /> : <State text="recent" tone="failed" />
 }
 
 function Sender({ r }: { r: Refusal }) {
@@ -47,6 +60,7 @@ export function RefusedPage({ route }: { route: Route }) {
         {shown.length > 0 && <Listing label="Refusals" rows={shown} columns={[
           ['Sender', (r) => <Sender r={r} />, 'line'],
           ['Reason', (r) => reasonText(r.reason), 'lead'],
+          ['State', (r) => <Course r={r} />, 'lead'],
           ['Refused', amount],
           ['First', (r) => when(r.first), 'when'],
           ['Last', (r) => when(r.last), 'when'],

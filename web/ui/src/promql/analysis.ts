@@ -11,6 +11,7 @@ import { deriveUnits, families } from './units'
 
 export { expand }
 export { alertQuery, condition, filterBy, splitBy, splitting } from './rewrite'
+export { addsUp } from './sums'
 
 const familiesMax = 32 // of one expression; further ones go by their names
 const cachedMax = 1000

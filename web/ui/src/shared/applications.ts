@@ -1,4 +1,4 @@
-// Whether any service reports its requests as OpenTelemetry names them. overview/views/requests.ts reads these metrics.
+// Which built-in dashboards have series to show. overview/views/requests.ts reads the requests that services report as OpenTelemetry names them.
 
 import { get } from './api'
 import { useLookup } from './load'
@@ -10,8 +10,11 @@ export const servedMatchers = `__name__=~"${histograms}", span_kind=~"SPAN_KIND_
 
 const listedDays = 7
 
-// useHasApplications is false after a failure, which the page's other requests report.
-export const useHasApplications = () => !!useLookup('applications', (signal) => {
+// useHasSeries is false after a failure, which the page's other requests report.
+const useHasSeries = (selector: string) => !!useLookup(selector, (signal) => {
   const end = Date.now() / 1000
-  return get<string[]>('label/__name__/values', { 'match[]': `{${servedMatchers}}`, start: end - listedDays * 86400, end, limit: 1 }, signal)
+  return get<string[]>('label/__name__/values', { 'match[]': selector, start: end - listedDays * 86400, end, limit: 1 }, signal)
 }, 30000).data?.length
+
+export const useHasApplications = () => useHasSeries(`{${servedMatchers}}`)
+export const useHasKubernetes = () => useHasSeries('kube_pod_owner')

@@ -78,6 +78,21 @@ export function shared(all: Labels[]): Labels {
 
 const finite = (v: number) => (Number.isFinite(v) ? v : null)
 
+// lonePoints lists the places of the points that no line would show: each run between gaps that has at most so many points.
+export function lonePoints(values: ArrayLike<number | null | undefined>, runMax = 1): number[] {
+  const places: number[] = []
+  let run = 0
+  for (let i = 0; i <= values.length; i++) {
+    if (values[i] !== null && values[i] !== undefined) {
+      run++
+      continue
+    }
+    if (run <= runMax) for (let k = i - run; k < i; k++) places.push(k)
+    run = 0
+  }
+  return places
+}
+
 // stack adds each line to the sum of those before it.
 export function stack<T extends Line>(drawn: T[]): T[] {
   const sums: number[] = []

@@ -25,7 +25,7 @@ export const giveUpMs = 300e3 // A connection may die without a sign. The server
 // isOutage tells a server that is away, or a proxy that says so, from one that refuses a request.
 export const isOutage = (error?: Error) => error instanceof NoResponse || (error instanceof ApiError && error.status === 502)
 
-const isRefusal = (error?: Error) => error instanceof ApiError && error.status < 500
+export const isRefusal = (error?: Error) => error instanceof ApiError && error.status < 500
 
 // useData loads values that change: when its key changes, and again every so many milliseconds. Without a key it asks nothing.
 // The values are old while newer ones fail or are late. Values that do not refresh show their age.
@@ -78,7 +78,11 @@ function useRequests<T>(key: string | undefined, load: Load<T>, every: number) {
       } else {
         setState({ data: outcome.data, warnings: outcome.warnings, loading: false, key, askedAt, tookMs: Date.now() - askedAt })
       }
-      if (pauseMs > 0) timer = setTimeout(run, pauseMs)
+      if (pauseMs > 0) timer = setTimeout(repeat, pauseMs)
+    }
+    const repeat = async () => {
+      await whenSeen()
+      if (!control.signal.aborted) await run()
     }
     setState((last) => ({ ...last, loading: true }))
     void run()
@@ -89,6 +93,11 @@ function useRequests<T>(key: string | undefined, load: Load<T>, every: number) {
     }
   }, [key, turn, every])
   return { state, waiting, again: () => setTurn((n) => n + 1) }
+}
+
+// whenSeen lets a tab in the background wait with its requests.
+export async function whenSeen() {
+  if (document.hidden) await new Promise((seen) => document.addEventListener('visibilitychange', seen, { once: true }))
 }
 
 async function attempt<T>(load: Load<T>, signal: AbortSignal): Promise<Reply<T> | Error> {
@@ -106,7 +115,7 @@ async function attempt<T>(load: Load<T>, signal: AbortSignal): Promise<Reply<T> 
 // lateMs is how long a request waits before the page says so. A request that is always slow, or has no answer yet, gets longer.
 const lateMs = (tookMs = Infinity) => Math.min(30_000, Math.max(10_000, 2 * tookMs))
 
-// useLate finds a server that hangs. Only an open request can be late, since a hidden tab seldom asks.
+// useLate finds a server that hangs. Only an open request can be late, since a hidden tab does not ask.
 export function useLate(waiting: boolean, tookMs?: number): boolean {
   const [late, setLate] = useState(false)
   useEffect(() => {

@@ -9,7 +9,7 @@ export interface Refusal {
   samples: number; exemplars?: number; requests: number; first: string; last: string
 }
 
-export const useRefused = (every = 0) =>
+export const useRefused = (every: number) =>
   useData('refused', (signal) => get<{ senders: Refusal[]; forgotten: number }>('status/refused', {}, signal), every)
 
 export const reasonText = (reason: string) => reason.replaceAll('_', ' ')

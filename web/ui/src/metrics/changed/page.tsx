@@ -12,6 +12,7 @@ import { useUTC } from '../../shared/store'
 import { fixedMoment, formatDuration, formatTime } from '../../shared/time'
 import { details, heading, measured, nowhere, sections, sentence, series, type Finding, type Report } from './model'
 import { Expression } from '../../promql/expression'
+import { dots, path } from '../explore/path'
 import './changed.css'
 
 interface Loaded extends Report { units: Map<string, Unit>; dialect?: Dialect }
@@ -187,15 +188,14 @@ function Spark({ finding, report }: { finding: Finding; report: Loaded }) {
   const values = points.filter((v) => v !== null)
   const [low, high] = [Math.min(0, ...values), Math.max(0, ...values)]
   const x = (i: number) => (100 * i) / (points.length - 1)
-  const y = (v: number) => 96 - (92 * (v - low)) / (high - low || 1)
-  const path = points.map((v, i) => (v === null ? '' : `${(points[i - 1] ?? null) === null ? 'M' : 'L'}${x(i)} ${y(v)}h0`)).join('')
   const start = x((report.start - report.baselineStart) / report.step)
   return (
     <div class="spark" aria-hidden="true">
       <span>{about(-low > high ? low : high, unitOf(finding, report))}</span>
       <svg viewBox="0 0 100 100" preserveAspectRatio="none">
         <rect x={start} width={100 - start} height="100" />
-        <path d={path} />
+        <path d={path(points, low, high)} />
+        <path class="dot" d={dots(points, low, high)} />
       </svg>
       <div><time>{clock(report.baselineStart, report, utc)}</time><time>{clock(report.end, report, utc)}</time></div>
     </div>

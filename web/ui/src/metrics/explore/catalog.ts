@@ -1,7 +1,7 @@
 // What the names and the metadata of metrics tell: their kinds, their families and their groups.
 
 import type { Metadata } from '../../shared/api'
-import { hasWords, matches } from '../../shared/data'
+import { matches } from '../../shared/data'
 
 export type Described = Record<string, Metadata[]>
 
@@ -54,16 +54,35 @@ const boilerplate = (name: string) => Number(/^(go|process|promhttp|scrape|pytho
 // The built-in alerts record these for themselves, with the job of each target.
 const internal = /^(builtin:|varve_scraped_target$)/
 
+// synonyms has the words that exporters use for those that people search for.
+const synonyms: [RegExp, string[]][] = [
+  [/^(usage|used|utili[sz]ation|busy)$/, ['usage', 'used', 'utilization', 'cpu_seconds', 'cpu_time', 'avail', 'free']],
+  [/^(disks?|drive|storage)$/, ['disk', 'filesystem']],
+  [/^(space|capacity|full)$/, ['size_bytes', 'avail_bytes', 'free_bytes', 'capacity', 'filesystem_usage']],
+  [/^ram$/, ['memory']],
+  [/^(traffic|bandwidth|throughput)$/, ['receive_bytes', 'transmit_bytes', 'network_io']],
+  [/^latency$/, ['duration']],
+]
+
+// namesWord also takes a synonym. Help texts have too many words for that.
+function namesWord(name: string, word: string): boolean {
+  const words = [word, ...(synonyms.find(([typed]) => typed.test(word))?.[1] ?? [])]
+  return words.some((w) => name.toLowerCase().replaceAll('.', '_').includes(w.replaceAll('.', '_')))
+}
+
 // find lists the metrics that match a search, the best first. Scattered letters count only if no words match.
 // A histogram or summary stands for its _sum and _count. Only a search for its name finds an internal metric.
 export function find(metrics: Metric[], search: string): Metric[] {
   const all = /builtin|varve_scraped/.test(search) ? metrics : metrics.filter((m) => !internal.test(m.name))
-  const byWords = all.filter((m) => hasWords(`${m.name} ${m.meta?.help ?? ''}`, search))
+  const words = search.toLowerCase().split(/\s+/)
+  const byWords = all.filter((m) => words.every((word) => namesWord(m.name, word) || m.meta?.help.toLowerCase().includes(word)))
+  // Among names that do not spell the search, those with all its words come first.
+  const scoreOf = (name: string) => matches(name, search) ?? Number(words.every((word) => namesWord(name, word))) - boilerplate(name)
   const found = byWords.length > 0 ? byWords : all.filter((m) => matches(m.name, search) !== null)
   const wholes = new Set(found.filter((m) => ['classic', 'native', 'summary'].includes(m.kind)).map((m) => stem(m.name)))
   return found
     .filter((m) => !(/_(sum|count)$/.test(m.name) && m.kind !== 'gauge' && wholes.has(stem(m.name))))
-    .map((m) => ({ m, score: search === '' ? -boilerplate(m.name) : (matches(m.name, search) ?? 0) }))
+    .map((m) => ({ m, score: search === '' ? -boilerplate(m.name) : scoreOf(m.name) }))
     .sort((a, b) => b.score - a.score || (a.m.name < b.m.name ? -1 : 1))
     .map(({ m }) => m)
 }

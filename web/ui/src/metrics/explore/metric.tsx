@@ -28,6 +28,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
     return { data: { shown, ranked: by ? await loadPicture({ metric: shown, labels, range, end, by }, signal) : undefined } }
   })
   const ranked = seen.data?.ranked
+  const waiting = !seen.data && !seen.error
   const subject = { metric: seen.data?.shown ?? metric, labels, range, end }
   const { expr } = graphFor({ ...subject, by })
   const guess = subject.metric.deltas ? 'The samples are deltas, so the graph adds them up.' : 'The type is guessed from the name and the samples.'
@@ -42,7 +43,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
   const actions = (
     <div class="toolbar">
       <button type="button" ref={back} onClick={() => onGo(by ? { by: '' } : { ...noMetric, all: !job })}>‹ {by ? 'Labels' : 'Metrics'}</button>
-      {!seen.loading && <a class="button primary" href={link(ends(place).from, ends(place).to)}>Graph it</a>}
+      {!waiting && <a class="button primary" href={link(ends(place).from, ends(place).to)}>Graph it</a>}
     </div>
   )
   return (
@@ -62,7 +63,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
           ))}
         </div>
         {by && <Problem error={seen.error} />}
-        {seen.loading ? <p class="empty coming">Loading…</p> : <Preview expr={expr} period={place} ranked={ranked} onZoom={zoom} />}
+        {waiting ? <p class="empty coming">Loading…</p> : <Preview expr={expr} period={place} ranked={ranked} onZoom={zoom} />}
         {relatives.length > 0 && (
           <div class="toolbar slim">
             See also
@@ -70,7 +71,7 @@ export function MetricView({ place, metric, relatives, onGo }: Props & { metric:
           </div>
         )}
       </Card>
-      {!seen.loading && <Breakdown place={place} subject={subject} ranked={ranked} onGo={onGo} />}
+      {!waiting && <Breakdown place={place} subject={subject} ranked={ranked} onGo={onGo} />}
     </div>
   )
 }

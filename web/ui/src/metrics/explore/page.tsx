@@ -101,10 +101,10 @@ interface MetricsProps { place: Place; described?: Described; lacks?: string[]; 
 // Metrics waits for the names and the metadata, since both decide how a metric is drawn.
 function Metrics({ place, described, lacks = [], onGo }: MetricsProps) {
   const { metric } = place
-  const { data, warnings = [], error, loading } = useData('names', (signal) => list('__name__', narrowing({ ...place, labels: {} }), place, signal))
+  const { data, warnings = [], error } = useData('names', (signal) => list('__name__', narrowing({ ...place, labels: {} }), place, signal))
   const names = useMemo(() => new Set(data), [data])
   const all = useMemo(() => (described ? [...names].map((name) => describe(name, described, names)) : []), [names, described])
-  if (loading || !described) return <p class="empty">Loading…</p>
+  if ((!data && !error) || !described) return <p class="empty">Loading…</p>
   return (
     <Descriptions.Provider value={described}>
       <Problem error={error} />

@@ -2,14 +2,13 @@
 
 import { useState } from 'preact/hooks'
 import { useUTC } from '../../shared/store'
-import { fixedMoment, formatDuration, parseTime, shownTime, typedEnd, typedStart } from '../../shared/time'
-import { TimeField } from '../../shared/timefield'
+import { fixedMoment, formatDuration, parseTime } from '../../shared/time'
+import { RangeFields } from '../../shared/timefield'
 import { ends, ranges, type Period } from './place'
 
 export function PeriodFields({ period, onGo }: { period: Period; onGo(change: Period): void }) {
   const [utc] = useUTC()
   const [wrong, setWrong] = useState(false)
-  const shown = ends(period)
   const set = (from: string, to: string) => {
     const now = Date.now()
     const [start, end] = [from, to].map((text) => Math.floor((parseTime(text, now, utc) ?? NaN) / 1000) * 1000)
@@ -22,8 +21,7 @@ export function PeriodFields({ period, onGo }: { period: Period; onGo(change: Pe
       <select aria-label="Range" value={period.range} onChange={(e) => onGo({ range: e.currentTarget.value })}>
         {[...new Set([...ranges, period.range])].map((r) => <option key={r} value={r}>{period.end ? r : `last ${r}`}</option>)}
       </select>
-      <TimeField label="From" value={shownTime(shown.from, utc)} onSet={(v) => set(typedStart(v, shown, Date.now(), utc), shown.to)} />
-      <TimeField label="To" value={shownTime(shown.to, utc)} onSet={(v) => set(shown.from, typedEnd(v, shown, Date.now(), utc))} />
+      <RangeFields range={ends(period)} onSet={set} />
       {wrong && <span class="warning" role="alert">Write a time such as now-2h, yesterday 22:00 or 2026-01-31 22:00.</span>}
     </>
   )

@@ -1,7 +1,8 @@
 // A graph of an expression over a period, without anything to set.
 
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import { ask, gapSentences, gapsOf, graphLines } from '../../graph/answers'
+import { useChart } from '../../graph/results'
 import { grid } from '../../shared/data'
 import { useData } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
@@ -20,8 +21,7 @@ export function Preview({ expr, period, ranked, onZoom }: Props) {
   const step = autoStep(parseDuration(period.range)!, 240)
   const [theme] = useTheme()
   const [utc] = useUTC()
-  const [chart, setChart] = useState<typeof import('../../graph/chart') | null>(null)
-  useEffect(() => void import('../../graph/chart').then(setChart, () => undefined), [])
+  const { data: chart, error: chartError } = useChart()
   const { data, error } = useData('preview ' + expr, async (signal) => {
     return { data: await ask({ expr, index: 0, range: { ...bounds(period), step }, dialect: 'promql' }, signal, seriesShown) }
   })
@@ -32,14 +32,15 @@ export function Preview({ expr, period, ranked, onZoom }: Props) {
     if (!ranked || lines.length < seriesShown) return { times, lines }
     return { times: ranked.times, lines: ranked.lines.slice(0, seriesShown).map((line, hue) => ({ ...lines[0], ...line, key: line.name, hue })) }
   }, [data])
-  if (error) return <Problem error={error} />
-  if (!data || !drawn || !chart) return <p class="empty coming">Loading…</p>
+  const problem = (error ?? chartError) && <Problem error={error ?? chartError} />
+  if (!data || !drawn || !chart) return problem || <p class="empty coming">Loading…</p>
   const warnings = <Warnings all={[...data.warnings.filter((w) => !w.startsWith('results truncated')), ...gapSentences(data.infos)]} />
   if (drawn.lines.length === 0) {
     return <>{warnings}<p class="empty">{emptyText(expr, period)}.</p><SeesOnly /></>
   }
   return (
     <>
+      {problem}
       {warnings}
       <chart.Chart times={drawn.times} lines={drawn.lines} heat={null} drawing="lines" unit={drawn.lines[0].unit}
         gaps={gapsOf([data])} utc={utc} dark={isDark(theme)} onZoom={onZoom} />

@@ -4,13 +4,14 @@ import { createContext } from 'preact'
 import { useContext, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { colour } from '../../graph/colours'
 import { count, formatNumber, labelPair, placesFor, visible, type Unit } from '../../shared/format'
+import { isOutage, isTold, useData } from '../../shared/load'
 import { breakable, Warnings } from '../../shared/parts'
 import { parse } from '../../promql/syntax'
 import { deriveUnits } from '../../promql/units'
 import { band } from '../../graph/shading'
 import { metadataOf, type Described } from './catalog'
 import { emptyText, loadPicture, type Picture, type Subject } from './picture'
-import { path } from './path'
+import { dots, path } from './path'
 
 export const Descriptions = createContext<Described>({})
 
@@ -39,18 +40,13 @@ interface Props {
 
 export function Tile({ title, help, subject, onOpen, onValue }: Props) {
   const { element, onScreen } = useOnScreen<HTMLLIElement>()
-  const [{ picture, error }, setResult] = useState<{ picture?: Picture; error?: Error }>({})
-  const wanted = onScreen && !picture && !error
-  useEffect(() => {
-    if (!wanted) return
-    const control = new AbortController()
-    const load = () => loadPicture(subject, control.signal).then((p) => setResult({ picture: p }), (e) => control.signal.aborted || setResult({ error: e }))
-    const timer = setTimeout(load, dwellMs)
-    return () => {
-      clearTimeout(timer)
-      control.abort()
-    }
-  }, [wanted])
+  const settled = useRef(false) // It keeps its picture when it leaves the screen.
+  const { data: picture, error, again } = useData(onScreen || settled.current ? 'picture' : undefined, async (signal) => {
+    await new Promise((done) => setTimeout(done, dwellMs))
+    signal.throwIfAborted()
+    return { data: await loadPicture(subject, signal) }
+  })
+  settled.current = !!picture || (!!error && !isOutage(error))
   const described = useContext(Descriptions)
   const unit = useMemo(() => deriveUnits(picture ? parse(picture.expr) : null, (name) => metadataOf(name, described)).values, [picture])
   const drawn = picture?.lines.some((line) => line.summary.max !== null)
@@ -67,7 +63,7 @@ export function Tile({ title, help, subject, onOpen, onValue }: Props) {
       {picture && picture.warnings.length > 0 && (
         <details><summary>{picture.gaps.length > 0 ? 'Samples may be missing' : 'Warning'}</summary><Warnings all={picture.warnings} /></details>
       )}
-      {error && <p class="warning">{visible(error.message)} <button type="button" onClick={() => setResult({})}>Try again</button></p>}
+      {error && !isTold(error) && <p class="warning">{visible(error.message)} <button type="button" onClick={again}>Try again</button></p>}
     </li>
   )
 }
@@ -88,6 +84,7 @@ function Spark({ picture: { lines, gaps, times }, unit }: { picture: Picture; un
         })}
         <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
           {drawn.map((line, i) => <path key={i} d={path(line.values, low, high)} stroke={colour(i, false)} />)}
+          {drawn.map((line, i) => <path key={i} class="dot" d={dots(line.values, low, high)} stroke={colour(i, false)} />)}
         </svg>
       </span>
     </span>

@@ -1,7 +1,7 @@
 // The expression's editor: a plain field at once, which becomes CodeMirror's when
 // that has come, with the text, the cursor and the focus that it has by then.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { Field } from './codemirror'
 
 const example = 'PromQL, such as rate(http_requests_total[5m])'
@@ -10,17 +10,19 @@ interface Props {
   value: string
   label: string
   error: string // the server's words of the expression that was asked
+  focused?: boolean // takes the focus when it appears
   onRun(expr: string): void
   onChange(expr: string): void
 }
 
-export function Editor({ value, label, error, onRun, onChange }: Props) {
+export function Editor({ value, label, error, focused, onRun, onChange }: Props) {
   const host = useRef<HTMLDivElement>(null)
   const plain = useRef<HTMLTextAreaElement>(null)
   const composing = useRef(false)
   const calls = useRef({ onRun, onChange })
   calls.current = { onRun, onChange }
   const [field, setField] = useState<Field | null>(null)
+  useLayoutEffect(() => void (focused && plain.current!.focus()), [])
   useEffect(() => {
     let [gone, made]: [boolean, Field | null] = [false, null]
     const load = async () => {

@@ -3,7 +3,7 @@
 import { useRestricted } from '../../shared/access'
 import { series } from '../../shared/data'
 import { hostLabels, layerLabels } from '../../shared/layers'
-import { useCode, useLookup } from '../../shared/load'
+import { isOutage, useCode, useLookup } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Panel } from '../../shared/route'
 import type { Variable } from '../../shared/view'
@@ -33,7 +33,7 @@ export function Menus({ menus, onChange }: { menus: ReturnType<typeof useMenus>;
   return (
     <>
       {code && <code.Choices all={menus.all} offers={menus.offered} onChange={onChange} />}
-      <Problem error={menus.error} />
+      <Problem error={menus.bindings && isOutage(menus.error) ? undefined : menus.error} />
       <Warnings all={menus.warnings} />
     </>
   )
@@ -49,11 +49,13 @@ function forRule(v: Variable, values = v.values): Variable {
 // ruleText keeps Grafana's intervals as the graph had them, since the threshold may depend on them.
 const ruleText = (a: Answer) => fill(a.written ?? a.expr, new Map(), a.clock && { ...a.clock, step: 0 }).expr
 
-interface AlertProps { answer: Answer; answers: Answer[]; panel: Panel; variables?: Variable[]; bindings?: Bindings; tag: string }
+interface AlertProps { answer: Answer; answers: Answer[]; panel: Panel; variables?: Variable[]; bindings?: Bindings; tag: string; old: boolean }
 
 // AlertLink passes the variables unfilled, since "All" must not become a list of today's values.
-export function AlertLink({ answer, answers, panel, variables = [], bindings, tag }: AlertProps) {
+export function AlertLink({ answer, answers, panel, variables = [], bindings, tag, old }: AlertProps) {
   if (useRestricted() !== null) return null // Rules are closed to a restricted caller.
+  const name = tag ? `Create alert on ${tag}` : 'Create alert'
+  if (old) return <button type="button" disabled>{name}</button>
   const parameters = new URLSearchParams({ expr: ruleText(answer) })
   const chosen = usable(variables).map((v) => forRule(v, bindings?.get(v.name)))
   const style = panel.styles?.[answer.index] ?? {}
@@ -65,7 +67,7 @@ export function AlertLink({ answer, answers, panel, variables = [], bindings, ta
   if (panel.title && !(panel.layout && style.name)) parameters.set('title', panel.title)
   if (style.name) parameters.set('legend', style.name)
   if (panel.view === 'graph' && panel.drawing === 'stacked') addStack(parameters, answer, answers, panel)
-  return <a class="button" href={formatRoute('rules', parameters)}>Create alert{tag && ` on ${tag}`}</a>
+  return <a class="button" href={formatRoute('rules', parameters)}>{name}</a>
 }
 
 // addStack passes the expressions that share a stack with an answer. Each unit has a stack of its own.

@@ -11,8 +11,9 @@ import { Editor } from './editor'
 import { count, isKnownUnit, unitNames, visible, type Unit } from '../../shared/format'
 import { History } from './history'
 import { AlertLink } from './menus'
-import { useCode } from '../../shared/load'
+import { isRefusal, useCode } from '../../shared/load'
 import { download, Problem } from '../../shared/parts'
+import { AreOld } from '../../graph/old'
 import { RecordedNames, SplitButtons } from '../../graph/refine'
 import { Explained, Results, useAnswers, useChart, type Actions, type Pace } from '../../graph/results'
 import { expressionsMax, type Panel } from '../../shared/route'
@@ -70,13 +71,15 @@ export function PanelView(p: Props) {
   const { panel, onChange, onRewrite, onRun } = p
   const questions = useQuestions({ ...p, costs: true })
   const worded = useWording(p, questions[0]?.clock)
-  const { answers, failures, tookMs = 0, old, cancel } = useAnswers(questions, p)
+  const { answers, failures, tookMs = 0, old, oldNote, cancel } = useAnswers(questions, p)
   const [exportError, setExportError] = useState<Error>()
   useChart(questions.length > 0 && panel.view === 'graph') // while the server answers
   const [naming, setNaming] = useState(false)
   const nameable = panel.view === 'graph' || !!panel.layout
   const forms = useForms(naming && nameable)
   const texts = expressions(panel)
+  const firstCount = useRef(texts.length) // Further expressions were added by the user, who now wants to type.
+  firstCount.current = Math.min(firstCount.current, texts.length)
   const tag = (index: number) => (texts.length > 1 ? letter(index) : '')
 
   // Results are not drawn again while the user types, so their actions read the latest props.
@@ -105,6 +108,7 @@ export function PanelView(p: Props) {
       <Remarks panel={panel} answers={answers} />
       {texts.map((text, i) => (
         <Expression key={i} text={text} tag={tag(i)} label={`Expression ${p.index + 1}${i > 0 ? letter(i) : ''}`} error={failures.find((f) => f.index === i)?.error}
+          focused={i === texts.length - 1 && text === '' && texts.length > firstCount.current}
           onChange={(e) => onChange(withExpressions(panel, texts.with(i, e)))} onRun={onRun} onCancel={cancel}
           onClose={texts.length > 1 ? () => onRewrite(withoutExpression(panel, i)) : p.onClose} />
       ))}
@@ -116,19 +120,22 @@ export function PanelView(p: Props) {
           </button>
         )}
         {nameable && <button type="button" title="Names, units, thresholds and layout" aria-expanded={naming} onClick={() => setNaming(!naming)}>Names…</button>}
-        {answers.length > 0 && <button type="button" title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
+        {answers.length > 0 && <button type="button" disabled={old} title="All values as a file. With Shift, text that looks like a formula gets no ' in front" onClick={(e) => void exportCSV(answers, e.shiftKey).then(() => setExportError(undefined), setExportError)}>CSV</button>}
         {answers.filter((a) => canAlert(a, panel)).map((a) => (
-          <AlertLink key={a.index} answer={a} answers={answers} panel={worded} variables={p.variables} bindings={p.bindings}
+          <AlertLink key={a.index} answer={a} answers={answers} panel={worded} variables={p.variables} bindings={p.bindings} old={old}
             tag={(panel.layout && visible(panel.styles?.[a.index]?.name ?? '')) || tag(a.index)} />
         ))}
-        {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && <Cost answers={answers} tookMs={tookMs} />}
+        {cancel ? <Progress exprs={questions.map((q) => q.expr)} /> : answers.length > 0 && !old && <Cost answers={answers} tookMs={tookMs} />}
       </div>
       {forms.data && <forms.data.StylesForm look={panel} units={forms.data.unitsOf(panel, derivedUnits(answers, panel))} onChange={(look) => onChange({ ...panel, ...look })} />}
       <Problem error={exportError ?? forms.error} />
       {[...new Set(answers.flatMap((a) => a.warnings))].map((w) => <p key={w} class="warning">{w === truncated ? `These are the first ${count(seriesMax)} series; the CSV has all.` : w}</p>)}
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
       {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Loading…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
-      {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
+      {oldNote}
+      <AreOld.Provider value={old}>
+        {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
+      </AreOld.Provider>
     </section>
   )
 }
@@ -146,9 +153,9 @@ async function exportCSV(answers: Answer[], exact: boolean) {
   download('varve.csv', 'text/csv', toCSV(whole, exact))
 }
 
-interface ExpressionProps { text: string; tag: string; label: string; error?: Error; onChange(text: string): void; onRun(): void; onCancel?: () => void; onClose?: () => void }
+interface ExpressionProps { text: string; tag: string; label: string; error?: Error; focused: boolean; onChange(text: string): void; onRun(): void; onCancel?: () => void; onClose?: () => void }
 
-function Expression({ text, tag, label, error, onChange, onRun, onCancel, onClose }: ExpressionProps) {
+function Expression({ text, tag, label, error, focused, onChange, onRun, onCancel, onClose }: ExpressionProps) {
   const [favourites, setFavourites] = useStored<string[]>('favourites', [])
   const [looking, setLooking] = useState(false) // through the history
   const opener = useRef<HTMLButtonElement>(null)
@@ -159,7 +166,7 @@ function Expression({ text, tag, label, error, onChange, onRun, onCancel, onClos
     <>
       <div class="ask">
         {tag && <i class="letter" aria-hidden="true">{tag}</i>}
-        <Editor value={text} error={error?.message ?? ''} label={label} onChange={onChange} onRun={() => onRun()} />
+        <Editor value={text} error={isRefusal(error) ? error!.message : ''} label={label} focused={focused} onChange={onChange} onRun={() => onRun()} />
         <button type="button" ref={opener} aria-expanded={looking} onClick={() => setLooking(!looking)}>History</button>
         <button type="button" title={favourite ? 'Forget this favourite' : 'Keep as a favourite'} aria-label="Favourite" aria-pressed={favourite} disabled={expr === ''}
           onClick={() => setFavourites(favourite ? favourites.filter((f) => f !== expr) : [expr, ...favourites])}>{favourite ? '★' : '☆'}</button>

@@ -13,8 +13,8 @@ import { Problem } from '../../shared/parts'
 import { decodeQuery, encodeQuery, newPanel, panelsMax, pushRoute, replaceRoute, type Panel, type QueryState, type Route } from '../../shared/route'
 import { queryAddress, ShareButton } from './share'
 import { useChange, useStored, useUTC } from '../../shared/store'
-import { autoStep, fixedTime, formatDuration, parseDuration, parseTime, shownTime, typedEnd, typedStart } from '../../shared/time'
-import { TimeField } from '../../shared/timefield'
+import { autoStep, fixedTime, formatDuration, parseDuration, parseTime } from '../../shared/time'
+import { RangeFields, TimeField } from '../../shared/timefield'
 import { Menus, useMenus } from './menus'
 import '../../graph/views.css'
 
@@ -97,7 +97,8 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
     if (typeof range === 'string') return
     const middle = (range.from + range.to) / 2
     const half = ((range.to - range.from) / 2) * factor
-    absolute(middle - half, Math.min(middle + half, Date.now()))
+    // Zooming adds no future, and takes none away that the user has gone to.
+    absolute(middle - half, Math.min(middle + half, Math.max(range.to, Date.now())))
   }
   const quick = state.to === 'now' && state.from.startsWith('now-') ? state.from.slice(4) : ''
   const second = Math.floor(now / 1000) * 1000
@@ -114,8 +115,7 @@ export function useTimes(state: QueryState, change: (next: QueryState, route?: t
         <button type="button" title="Zoom in" aria-label="Zoom in" onClick={() => zoom(0.5)}>+</button>
         <button type="button" title="Zoom out" aria-label="Zoom out" onClick={() => zoom(2)}>−</button>
         <button type="button" class="unfold" aria-expanded={unfolded} onClick={() => setUnfolded(!unfolded)}>More</button>
-        <TimeField label="From" value={shownTime(state.from, utc)} onSet={(v) => setRange(typedStart(v, state, Date.now(), utc), state.to)} />
-        <TimeField label="To" value={shownTime(state.to, utc)} onSet={(v) => setRange(state.from, typedEnd(v, state, Date.now(), utc))} />
+        <RangeFields range={state} onSet={setRange} />
         <TimeField label="Step" value={state.step} hint={typeof range === 'string' ? '' : formatDuration(range.step * 1000)} onSet={(v) => { change({ ...state, step: v }); run() }} />
         <label>
           Refresh{' '}
@@ -150,6 +150,8 @@ export function QueryPage({ route }: { route: Route }) {
   const change = (edited: QueryState, route = replaceRoute) => {
     const texts = edited.panels.flatMap((p) => [p.expr, ...p.more])
     const next = { ...edited, variables: edited.variables?.map((v) => withMetric(v, texts)) }
+    // The bare address stands for the latest state, so Back would not undo this step.
+    if (route === pushRoute && !location.hash.includes('?')) replaceRoute('query', encodeQuery(state))
     setState(next)
     setLast(encodeQuery(next).toString())
     route('query', encodeQuery(next))
@@ -157,7 +159,7 @@ export function QueryPage({ route }: { route: Route }) {
   const setPanel = (i: number, p: Panel, route = replaceRoute) => change({ ...state, panels: state.panels.with(i, p) }, route)
   const remove = (i: number) => {
     numbers.inUse.splice(i, 1)
-    change({ ...state, panels: state.panels.toSpliced(i, 1) })
+    change({ ...state, panels: state.panels.toSpliced(i, 1) }, pushRoute)
   }
   const { range, since, at, tick, pace, run, shift, zoomTo, toolbar } = useTimes(state, change)
   useChange(route, () => { setState(current()); run() })

@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import { scrapesOf, useAccess } from '../../shared/access'
-import { get, type Labels, type Target } from '../../shared/api'
+import { get } from '../../shared/api'
 import { Dropped } from './dropped'
 import { count, formatNumber, visible } from '../../shared/format'
 import { Listing } from '../../shared/listing'
@@ -10,6 +10,7 @@ import { Monitors, useMonitors } from './monitors'
 import { OmittedJobs } from '../../shared/omitted'
 import { useData } from '../../shared/load'
 import { Card, Facts, Problem, Warnings } from '../../shared/parts'
+import { isRefusing, refusals, type Scraped } from './refusals'
 import { masked, pair, TargetRow } from './relabelling'
 import { formatRoute, replaceRoute, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
@@ -17,22 +18,12 @@ import { toSecond } from '../../shared/time'
 import '../../shared/operate.css'
 import './targets.css'
 
-// Scraped is a target with what its scrapes lost; the fields are absent where nothing was refused.
-interface Scraped extends Target {
-  discoveredLabels?: Labels
-  refusedSamples?: number; lastRefusal?: string
-  lastRefused?: { reason: string; samples: number; exemplars?: number; series: string; detail: string }[]
-}
-
-// refusals says what the latest scrape with a refusal lost, a line a reason.
-export const refusals = (t: Scraped) => (t.lastRefused ?? []).map((r) => `${count(r.samples + (r.exemplars ?? 0))} ${r.reason}, first in ${r.series}: ${r.detail}`)
-
 // chosen are the targets with a health and a text in their address or labels,
 // those in trouble first.
 export function chosen(all: Scraped[], health: string, text: string): Scraped[] {
   const wanted = text.toLowerCase()
   const has = (t: Scraped) => `${t.scrapePool} ${t.scrapeUrl} ${t.lastError} ${refusals(t).join(' ')} ${Object.entries(t.labels).map(([k, v]) => `${k}=${v}`).join(' ')}`.toLowerCase().includes(wanted)
-  const trouble = (t: Scraped) => (t.health === 'down' ? 0 : t.health !== 'up' ? 1 : t.refusedSamples ? 2 : 3)
+  const trouble = (t: Scraped) => (t.health === 'down' ? 0 : t.health !== 'up' ? 1 : isRefusing(t) ? 2 : 3)
   return all
     .filter((t) => (health === '' || t.health === health) && has(t))
     .sort((a, b) => trouble(a) - trouble(b) || a.scrapePool.localeCompare(b.scrapePool) || a.scrapeUrl.localeCompare(b.scrapeUrl))
@@ -62,7 +53,9 @@ export function TargetsPage({ route }: { route: Route }) {
   const active = useData('targets', (signal) => get<{ activeTargets: Scraped[] }>('targets', { state: 'active' }, signal), 5000)
   const listed = useData('jobs', (signal) => get<{ jobs: Job[] }>('targets/dropped', {}, signal), 5000)
   const monitors = useMonitors()
-  const foreign = scrapesOf(useAccess().data)
+  const access = useAccess().data
+  const server = useData(access?.wholeNode ? 'server' : undefined, (signal) => get<{ reloadConfigSuccess: boolean }>('status/runtimeinfo', {}, signal), 5000)
+  const foreign = scrapesOf(access)
   const all = active.data?.activeTargets ?? []
   const jobs = listed.data?.jobs ?? []
   const job = jobs.length === 1 && filters.job === '' ? jobs[0] : jobs.find((j) => j.scrapePool === filters.job)
@@ -73,10 +66,16 @@ export function TargetsPage({ route }: { route: Route }) {
     <>
       <Problem error={active.error ?? listed.error ?? monitors.error} />
       <Warnings all={active.warnings} />
-      <Facts rows={[
+      {server.data?.reloadConfigSuccess === false && (
+        <div class="problem" role="alert">
+          <b>The last reload of the configuration failed</b>
+          <span>These are the targets from before it. The server’s log names the mistake, and so does <code>varve check-config</code>.</span>
+        </div>
+      )}
+      {active.data && <Facts rows={[
         ['Targets', count(all.length)], ['Up', of('up')], ['Down', of('down')], ['Not yet scraped', of('unknown')],
-        ['Dropped', count(jobs.reduce((sum, j) => sum + j.dropped, 0))], ['With refused samples', count(all.filter((t) => t.refusedSamples).length)],
-      ]} />
+        ['Dropped', count(jobs.reduce((sum, j) => sum + j.dropped, 0))], ['Losing samples', count(all.filter(isRefusing).length)],
+      ]} />}
       <OmittedJobs />
       {monitors.data && filters.job === '' && <Monitors {...monitors.data} />}
       {active.data && jobs.length > 0 && <Jobs jobs={jobs} targets={all} current={filters.job} reasons={reasons} />}
@@ -158,15 +157,19 @@ function Active({ all, filters, onChange }: { all: Scraped[]; filters: Filters; 
                 <TargetRow key={t.scrapePool + t.scrapeUrl + JSON.stringify(t.labels)} job={t.scrapePool} discovered={t.discoveredLabels ?? {}}
                   name={masked(t.scrapeUrl)} columns={8}>
                   <td class="lead">{t.scrapePool}</td>
-                  <td class="words line">{masked(t.scrapeUrl)}</td>
+                  <td class="words line address">{masked(t.scrapeUrl).split(/(?<=[^:/])(?=[/?&])/).map((part) => <span>{part}</span>)}</td>
                   <td class="lead"><em class={'state ' + t.health}>{t.health}</em></td>
                   <td class="when" data-label="Last scrape">{when(t.lastScrape)}</td>
                   <td class="number" data-label="Took">{formatNumber(t.lastScrapeDuration, 'seconds')}</td>
                   <td class="words">{Object.entries(t.labels).map(([k, v]) => <code key={k} class="label">{pair(k, v)}</code>)}</td>
                   <td class="words line reason">
                     {visible(masked(t.lastError)) || undefined}
-                    {t.lastRefusal && <div>Samples refused: {count(t.refusedSamples ?? 0)}, last at {when(t.lastRefusal)}</div>}
-                    {refusals(t).map((line) => <div key={line}>{visible(line)}</div>)}
+                    {t.lastRefusal && (
+                      <div class={isRefusing(t) ? undefined : 'note'}>
+                        {isRefusing(t) ? 'Samples refused' : 'The last scrape lost nothing. Refused earlier'}: {count(t.refusedSamples ?? 0)}, last at {when(t.lastRefusal)}
+                        {refusals(t).map((line) => <div key={line}>{visible(line)}</div>)}
+                      </div>
+                    )}
                   </td>
                 </TargetRow>
               ))}

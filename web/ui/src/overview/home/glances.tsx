@@ -4,14 +4,14 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { colour } from '../../graph/colours'
 import { band } from '../../graph/shading'
-import { area, path } from '../../metrics/explore/path'
+import { area, dots, path } from '../../metrics/explore/path'
 import { about, count, visible, type Unit } from '../../shared/format'
 import { useData, useLookup } from '../../shared/load'
-import { breakable, Warnings } from '../../shared/parts'
+import { breakable, Problem, Warnings } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
 import { chooseSubjects, seriesMax, type Subject } from './subjects'
-import { inventory, loadTrend, stepSeconds, trimmed, whenSeen, type Trend } from './trend'
+import { inventory, loadTrend, stepSeconds, trimmed, type Trend } from './trend'
 import './glances.css'
 
 const chooseEveryMs = 120000
@@ -19,10 +19,7 @@ const emptyEveryMs = 10000 // A new server stores its first samples within secon
 
 // Glances shows its children until it knows its graphs, and then tells their number.
 export function Glances({ children, onChosen }: { children: ComponentChildren; onChosen(graphs: number): void }) {
-  const { data, error, again } = useLookup('subjects', async (signal) => {
-    await whenSeen(signal)
-    return { data: await chooseSubjects(inventory(signal)) }
-  }, chooseEveryMs)
+  const { data, error, again } = useLookup('subjects', async (signal) => ({ data: await chooseSubjects(inventory(signal)) }), chooseEveryMs)
   useEffect(() => {
     if (data) onChosen(data.length)
     if (data?.length !== 0) return
@@ -43,12 +40,9 @@ function figure(value: number | null, unit: Unit): string {
 function Glance({ subject }: { subject: Subject }) {
   const { title, link, unit, series } = subject
   const tooLarge = series > seriesMax
-  const { data, error } = useData(tooLarge ? undefined : JSON.stringify(subject.lines ?? title), async (signal) => {
-    await whenSeen(signal)
-    return { data: trimmed(await loadTrend(subject, signal)) }
-  }, stepSeconds * 1000)
+  const load = async (signal: AbortSignal) => ({ data: trimmed(await loadTrend(subject, signal)) })
+  const { data: trend, error } = useData(tooLarge ? undefined : JSON.stringify(subject.lines ?? title), load, stepSeconds * 1000)
   const [pointed, setPointed] = useState<number>()
-  const trend = error ? undefined : data // After a failure the last numbers would pass for current ones.
   let blank = trend ? 'No values yet' : ''
   if (tooLarge) blank = `Open the graph to read its ${count(series)} series.`
   if (error) blank = `The query failed: ${visible(error.message)}`
@@ -63,6 +57,7 @@ function Glance({ subject }: { subject: Subject }) {
         </p>
         {trend?.lines.length ? <Drawing trend={trend} unit={unit} pointed={pointed} onPoint={setPointed} /> : <p class="blank note">{blank}</p>}
       </a>
+      {!!trend?.lines.length && <Problem error={error} />}
       {trend && trend.warnings.length > 0 && (
         <details><summary>{trend.gaps.length > 0 ? 'Samples may be missing' : 'Warning'}</summary><Warnings all={trend.warnings} /></details>
       )}
@@ -80,7 +75,6 @@ function Drawing({ trend: { times, lines, gaps }, unit, pointed, onPoint }: Draw
   const high = Math.max(unit === 'ratio' ? 1 : 0, ...values) || Number(low === 0) // A line of zeros lies at the bottom.
   const last = times.length - 1
   const clock = (i: number) => formatTime(times[Math.min(i, last)] * 1000, utc).slice(11, 16)
-  const onlyRead = (all: (number | null)[]) => all.map((v, i) => (i === (pointed ?? last) ? v : null))
   const point = (e: PointerEvent) => {
     const { left, width } = (e.currentTarget as Element).getBoundingClientRect()
     onPoint(Math.round((last * (e.clientX - left)) / width))
@@ -95,7 +89,7 @@ function Drawing({ trend: { times, lines, gaps }, unit, pointed, onPoint }: Draw
         <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
           <path d={area(lines[0].values, low, high)} fill="var(--accent-soft)" />
           {lines.map((line, i) => <path key={i} d={path(line.values, low, high)} fill="none" stroke={colour(i, false)} />)}
-          {lines.map((line, i) => <path key={i} class="dot" d={path(onlyRead(line.values), low, high)} stroke={colour(i, false)} />)}
+          {lines.map((line, i) => <path key={i} class="dot" d={dots(line.values, low, high, pointed ?? last)} stroke={colour(i, false)} />)}
         </svg>
       </div>
       <p class="axis"><span>{clock(0)}</span><span>{pointed === undefined ? `max ${figure(peak, unit)}` : `at ${clock(pointed)}`}</span><span>{clock(last)}</span></p>

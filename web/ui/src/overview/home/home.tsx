@@ -2,11 +2,11 @@
 
 import { ofNode, useAccess } from '../../shared/access'
 import { get } from '../../shared/api'
-import { useHasApplications } from '../../shared/applications'
+import { useHasApplications, useHasKubernetes } from '../../shared/applications'
 import { beginning, count, visible } from '../../shared/format'
 import { Prose } from '../../shared/manuallinks'
-import { useCode, useData } from '../../shared/load'
-import { applicationsViewLink, hostsViewLink, listViews, nodeViewLink, servicesViewLink, viewLink } from '../../graph/saved'
+import { isTold, useCode, useData, whenSeen } from '../../shared/load'
+import { applicationsViewLink, hostsViewLink, kubernetesViewLink, listViews, nodeViewLink, servicesViewLink, viewLink } from '../../graph/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from '../../shared/report'
 import { useStored } from '../../shared/store'
 import { headlined } from './headline'
@@ -24,10 +24,10 @@ const tones = { off: 'none', ok: 'good', unknown: 'unknown', warning: 'warn', pr
 
 export function HomePage() {
   const { data: access } = useAccess()
-  const { data, error } = useData('health', load, refreshMs)
-  const report = error ? undefined : data // After a failure the last report may be stale.
-  const silent = error?.name === 'TimeoutError' || error instanceof TypeError
-  const text = report ? summary(report) : error ? `Not known: ${silent ? 'the server does not respond.' : visible(error.message)}` : 'Checking…'
+  const { data, error, old } = useData('health', load, refreshMs)
+  const report = old ? undefined : data // An old verdict is none.
+  const silent = !error || error.name === 'TimeoutError' || error instanceof TypeError
+  const text = report ? summary(report) : error || old ? `Not known: ${silent ? 'the server does not respond.' : visible(error.message)}` : 'Checking…'
   return (
     <div class="home">
       <p class={`overall ${tones[report?.state ?? 'unknown']}`} role="status">{text}</p>
@@ -45,7 +45,7 @@ export function HomePage() {
 // Graphs keeps the room that they took at the last visit, so that the tiles do not jump.
 function Graphs() {
   const [expected, setExpected] = useStored('homeGraphs', 6)
-  const { data: code, error } = useCode(() => import('./glances'))
+  const { data: code, error } = useCode(() => whenSeen().then(() => import('./glances')))
   if (error) return <p class="warning">The graphs did not load. Reload the page.</p>
   const room = Array.from({ length: expected }, (_, i) => <div key={i} class="card" />)
   return <div class="glances">{code ? <code.Glances onChosen={setExpected}>{room}</code.Glances> : room}</div>
@@ -84,6 +84,7 @@ function Found({ text, link, advice, rule, details = [], nodes }: Finding) {
 function Views() {
   const { data, error } = useData('views', listViews, 6 * refreshMs)
   const applications = useHasApplications()
+  const kubernetes = useHasKubernetes()
   const all = (data?.views ?? []).toSorted((a, b) => b.version - a.version)
   return (
     <section class="card tile none shelf" aria-label="Dashboards">
@@ -93,10 +94,11 @@ function Views() {
         <li><a href={nodeViewLink}>One host</a></li>
         <li><a href={servicesViewLink}>Services</a></li>
         {applications && <li><a href={applicationsViewLink}>Applications</a></li>}
+        {kubernetes && <li><a href={kubernetesViewLink}>Kubernetes</a></li>}
         {all.slice(0, viewsMax).map((v) => <li key={v.name}><a href={viewLink(v.name)}>{visible(v.name)}</a></li>)}
         {all.length > viewsMax && <li>and {count(all.length - viewsMax)} more</li>}
       </ul>
-      {error && <p class="note">The saved dashboards did not load: {visible(error.message)}</p>}
+      {error && !isTold(error) && <p class="note">The saved dashboards did not load: {visible(error.message)}</p>}
       {data && all.length === 0 && <p class="note">Save graphs of the Query page to find them here.</p>}
     </section>
   )

@@ -17,11 +17,6 @@ const namesMax = 1000
 // The report of health, and whatever the user opens next, must not wait behind the graphs.
 const inTurn = queue(2)
 
-// whenSeen lets a tab in the background wait with its queries.
-export async function whenSeen(signal: AbortSignal) {
-  if (document.hidden) await new Promise((seen) => document.addEventListener('visibilitychange', seen, { once: true, signal }))
-}
-
 export function inventory(signal: AbortSignal): Inventory {
   const countOf = (expr: string) => inTurn(signal, async () => {
     const { data } = await post<QueryData>('query', { query: `count(${expr})`, dialect: 'promql' }, signal)

@@ -1,11 +1,13 @@
 // The manual, from the Markdown files in the binary.
 
 import { useEffect, useMemo, useRef } from 'preact/hooks'
+import { request } from '../../shared/api'
 import { useLookup } from '../../shared/load'
 import { Problem } from '../../shared/parts'
 import type { Route } from '../../shared/route'
 import { manualLink } from '../../shared/manuallinks'
 import { anchor, isPage, markdown } from './markdown'
+import { usePosition } from './position'
 import { excerpt, find, guidesOf, pagesOf, sectionsOf, wordsOf, type Section } from './search'
 import './manual.css'
 
@@ -14,7 +16,7 @@ const missing = '# No such page\n\nThe manual of this version has no page of tha
 async function load(page: string, signal: AbortSignal): Promise<string> {
   if (!isPage(page)) return missing
   const plain = page.endsWith('.yml')
-  const response = await fetch(`assets/manual/${page}${plain ? '' : '.md'}`, { signal })
+  const response = await request(`assets/manual/${page}${plain ? '' : '.md'}`, { signal })
   if (response.status === 404) return missing
   if (!response.ok) throw new Error(`The server responded with ${response.status}.`)
   const text = await response.text()
@@ -44,12 +46,7 @@ export function ManualPage({ route }: { route: Route }) {
 function Page({ page, section }: { page: string; section: string | null }) {
   const { data: text, error } = useLookup(page, async (signal) => ({ data: await load(page, signal) }))
   const content = useMemo(() => markdown(text ?? '', page), [text])
-  useEffect(() => {
-    const heading = document.getElementById(`section-${section}`)
-    if (!heading) return scrollTo(0, 0)
-    heading.scrollIntoView()
-    heading.focus({ preventScroll: true })
-  }, [text, section])
+  usePosition(text !== undefined, `section-${section}`)
   if (text === undefined) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   return (
     <div class="manual">
@@ -92,6 +89,7 @@ function Found({ search }: { search: string }) {
   const { data: hits, error } = useLookup(search, async (signal) => ({ data: find(await loadSections(signal), words, guides) }))
   const heading = useRef<HTMLHeadingElement>(null)
   useEffect(() => heading.current?.focus(), [])
+  usePosition(!!hits)
   return (
     <div class="manual">
       <nav aria-label="Sections">

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { analysis, askEach, gapSentences } from '../../graph/answers'
+import { AreOld } from '../../graph/old'
 import { Explained, Results, useAnswers, useChart } from '../../graph/results'
 import { askTogether } from '../../graph/union'
 import { unfill, type Bindings } from '../../graph/variables'
@@ -13,6 +14,7 @@ import { PanelWarnings } from '../../graph/warnings'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { beginning, count, visible, type Unit } from '../../shared/format'
+import { isTold } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
 import { formatDuration } from '../../shared/time'
@@ -44,7 +46,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
   const together = thrifty && panel.view !== 'plan'
   const asker = dashboard ? { dashboard, panel: panel.title ?? '' } : undefined
   const askAll: typeof askEach = (all, signal) => (together ? askTogether : askEach)(all.map((q) => ({ ...q, asker })), signal)
-  const { answers, failures } = useAnswers(questions, times, false, askAll)
+  const { answers, failures, old, oldNote } = useAnswers(questions, times, false, askAll)
   useEffect(() => preview?.onUnits(derivedUnits(answers, panel)), [answers, panel.drawing])
   const [error, setError] = useState<Error>()
   const [described, setDescribed] = useState(false)
@@ -71,7 +73,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
   const layout = panel.layout ? `layout-${panel.layout}${panel.more.length >= 3 ? ' many' : ''}` : ''
   const queryLink = !figure && !preview && <a href={link(panel)} aria-label={`Query ${title}`}>Query</a>
   return (
-    <section ref={box} class={figure ? 'key-figure' : `card ${layout}${panel.width ? ' sized' : ''}`}
+    <section ref={box} class={(figure ? 'key-figure' : `card ${layout}${panel.width ? ' sized' : ''}`) + (old ? ' old' : '')}
       style={{ '--width': panel.width, '--numbers': Math.max(found, panel.more.length + 1) }}>
       <header>
         <h2>
@@ -85,16 +87,20 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
       {described && <p class="note description">{visible(panel.description ?? '')}</p>}
       {[...new Map(failures.map((f) => [f.error.message, f.error]))].map(([text, error]) => <Problem key={text} error={error} />)}
       <Problem error={error} />
+      {oldNote}
       <Warnings all={answers.some((a) => a.warnings.includes(truncated)) ? [cut] : []} />
       <PanelWarnings panel={box} all={answers.flatMap((a) => a.warnings).filter((w) => w !== truncated)} />
       {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
+      {answers.length === 0 && failures.some((f) => isTold(f.error)) && <p class="empty">Not loaded</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
-        <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
-          place={{ from: state.from, to: state.to, variables: state.variables, bindings }}
-          overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
-          onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect, panel.styles?.[index]?.unit || panel.unit) }}
-          onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
+        <AreOld.Provider value={old}>
+          <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
+            place={{ from: state.from, to: state.to, variables: state.variables, bindings }}
+            overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
+            onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect, panel.styles?.[index]?.unit || panel.unit) }}
+            onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
+        </AreOld.Provider>
       )}
       {coarse && <p class="note coarse">The points lie {formatDuration(answers[0].range.step * 1000)} apart. For a target that has just started, choose a shorter range.</p>}
       {empty && quiet && !figure && <button type="button" class="link more" onClick={() => setCurious(true)}>Why is it empty?</button>}

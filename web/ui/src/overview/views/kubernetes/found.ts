@@ -6,7 +6,6 @@
 import { fill, timeless } from '../../../graph/variables'
 import { get, queryInstant } from '../../../shared/api'
 import { series } from '../../../shared/data'
-import { useLookup } from '../../../shared/load'
 import { workloads, type Cadvisor } from './pods'
 
 const searchedDays = 7
@@ -16,11 +15,6 @@ async function labelValues(label: string, match: string, fromMs: number, toMs: n
 }
 
 const hasSeries = async (match: string, fromMs: number, toMs: number, signal: AbortSignal) => (await labelValues('__name__', match, fromMs, toMs, signal)).length > 0
-
-// useHasKubernetes tells the list of dashboards whether to offer Kubernetes, and asks again every 30 seconds. It is false if its
-// request fails. The page's other requests show such an error.
-export const useHasKubernetes = () => !!useLookup('kubernetes', async (signal) =>
-  ({ data: await hasSeries('kube_pod_owner', Date.now() - searchedDays * 86400e3, Date.now(), signal) }), 30000).data
 
 // findClusters returns the values of the label cluster, with '' first if some series lack that label. It looks back at least a day, so
 // that a cluster that has stopped reporting stays in the drop-down.
