@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -146,7 +147,7 @@ func (s *Service) Deliveries(ctx context.Context, tenant series.TenantID) (deliv
 		for n, r := range t.groupDeliveries(g, routing.receivers[g.Receiver]) {
 			key := g.Alerts[n].Fingerprint()
 			if alerts[key] == nil {
-				alerts[key] = &delivery.Alert{Name: g.Alerts[n].Name(), Fingerprint: key.String()}
+				alerts[key] = &delivery.Alert{Name: g.Alerts[n].Name(), Fingerprint: key.String(), Own: s.isOwn(g.Alerts[n])}
 			}
 			if !mergeDeliveries(alerts[key].Receivers, r) {
 				alerts[key].Receivers = append(alerts[key].Receivers, r)
@@ -161,6 +162,12 @@ func (s *Service) Deliveries(ctx context.Context, tenant series.TenantID) (deliv
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Fingerprint, b.Fingerprint))
 	})
 	return report, nil
+}
+
+// isOwn reports whether an alert links to this server, as those of its rules do.
+func (s *Service) isOwn(a *alert.Alert) bool {
+	server := strings.TrimSuffix(s.options.ExternalURL.String(), Path)
+	return strings.HasPrefix(a.GeneratorURL, server+"/graph?")
 }
 
 // groupDeliveries returns the outcome for each alert of a group.

@@ -3,9 +3,12 @@ package alertmanager
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/prometheus/common/model"
 
 	"github.com/varve-db/varve/cluster/lead"
 	"github.com/varve-db/varve/notify/delivery"
@@ -112,5 +115,24 @@ func TestATestNotification(t *testing.T) {
 		if _, refused := p.board().Test("pagr"); refused == nil || refused.Status != http.StatusNotFound {
 			t.Errorf("an unknown receiver: %v", refused)
 		}
+	})
+}
+
+func TestAnAlertOfTheServersRulesIsItsOwn(t *testing.T) {
+	onSite(t, func(t *testing.T, s *site) {
+		p := s.start(Options{ExternalURL: &url.URL{Scheme: "http", Host: "varve:7480", Path: "/team" + Path}})
+		for name, link := range map[model.LabelValue]string{
+			"Own": "http://varve:7480/team/graph?g0.expr=up", "Foreign": "http://prometheus:9090/graph?g0.expr=up", "Bare": "",
+		} {
+			p.Put(7, []model.Alert{{Labels: model.LabelSet{"alertname": name}, StartsAt: time.Now(), EndsAt: time.Now().Add(time.Hour), GeneratorURL: link}})
+		}
+		s.after(time.Second)
+		report, _, err := p.board().Report(7)
+		must(t, err)
+		own := map[string]bool{}
+		for _, a := range report.Alerts {
+			own[a.Name] = a.Own
+		}
+		contains(t, fmt.Sprint(own), "map[Bare:false Foreign:false Own:true]")
 	})
 }

@@ -30,6 +30,7 @@ type admin struct {
 	blocks  func() ([]tsdb.Block, error)
 	digest  func() (string, error)
 	damage  func() (damageStatus, error)
+	tenant  func(series.TenantID) string
 	log     *slog.Logger
 }
 
@@ -156,9 +157,14 @@ func (a *admin) listBlocks(ctx *fasthttp.RequestCtx) {
 	if blocks == nil {
 		blocks = []tsdb.Block{}
 	}
+	tenants := map[series.TenantID]string{}
+	for i := range blocks {
+		tenants[blocks[i].Tenant] = a.tenant(blocks[i].Tenant)
+	}
 	front.SucceedAPI(ctx, struct {
-		SealedDigest string       `json:"sealedDigest"`
-		Blocks       []tsdb.Block `json:"blocks"`
-		Damage       damageStatus `json:"damage"`
-	}{digest, blocks, damage})
+		SealedDigest string                     `json:"sealedDigest"`
+		Blocks       []tsdb.Block               `json:"blocks"`
+		Damage       damageStatus               `json:"damage"`
+		Tenants      map[series.TenantID]string `json:"tenants"` // the names of the blocks' tenants
+	}{digest, blocks, damage, tenants})
 }

@@ -1606,6 +1606,27 @@ paths:
         '413': {description: It is too large.}
         '429': {$ref: '#/components/responses/Later'}
         '507': {description: The memory is full.}
+  /kv/topics/{topic}/messages/{id}:
+    parameters: [{name: topic, in: path, required: true, schema: {type: string}, example: orders.dead}, {name: id, in: path, required: true, schema: {type: string}, example: 1767225600000-0}]
+    delete:
+      tags: [keyspaces]
+      summary: 'Removes one message, such as a dead letter'
+      x-example: 'curl -X DELETE http://127.0.0.1:7480/kv/topics/orders.dead/messages/1767225600000-0'
+      responses:
+        '204': {description: It is not there any more.}
+        '429': {$ref: '#/components/responses/Later'}
+  /kv/topics/{topic}/messages/{id}/revive:
+    parameters: [{name: topic, in: path, required: true, schema: {type: string}, example: orders.dead}, {name: id, in: path, required: true, schema: {type: string}, example: 1767225600000-0}]
+    post:
+      tags: [keyspaces]
+      summary: 'Moves a dead letter back to its topic, as a new message'
+      x-example: 'curl -X POST http://127.0.0.1:7480/kv/topics/orders.dead/messages/1767225600000-0/revive'
+      x-answer: 404
+      responses:
+        '201': {description: The topic and the new id., content: {application/json: {schema: {type: object}, example: {topic: orders, id: 1767225660000-0}}}}
+        '404': {description: There is no such topic or message.}
+        '409': {description: The message is no dead letter.}
+        '429': {$ref: '#/components/responses/Later'}
   /kv/topics/{topic}/groups/{group}:
     parameters: [{name: topic, in: path, required: true, schema: {type: string}, example: orders}, {name: group, in: path, required: true, schema: {type: string}, example: billing}]
     get:

@@ -90,9 +90,14 @@ func (b *Broker) CountsSince(ctx context.Context) (time.Time, error) {
 	return e.Began.UTC().Truncate(time.Millisecond), err
 }
 
-// Publish appends all messages or none, and sets their IDs. In a database that overflows it
-// first waits for the checkpoints that make room.
+// Publish appends all messages or none, and sets their IDs.
 func (b *Broker) Publish(ctx context.Context, topic string, messages []redisdb.Message) error {
+	return b.Add(ctx, topic, func(t redisdb.Topic) error { return t.Publish(messages) })
+}
+
+// Add is Do for a function that adds messages. In a database that overflows it first waits for
+// the checkpoints that make room.
+func (b *Broker) Add(ctx context.Context, topic string, f func(redisdb.Topic) error) error {
 	var delay persist.Delay
 	defer delay.Release()
 	for mayWait := true; ; {
@@ -103,7 +108,7 @@ func (b *Broker) Publish(ctx context.Context, topic string, messages []redisdb.M
 			if delay.Pending() {
 				return nil
 			}
-			return b.writable(e, db.Topic(topic, stamp)).Publish(messages)
+			return f(b.writable(e, db.Topic(topic, stamp)))
 		})
 		if !delay.Pending() {
 			return result.wait()

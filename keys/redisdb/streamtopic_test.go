@@ -361,3 +361,29 @@ func TestAGroupOfAPlainStreamCountsTrimmedMessages(t *testing.T) {
 		t.Errorf("%+v, want 2 missed messages; %v", g, err)
 	}
 }
+
+func TestARevivedDeadLetterKeepsTheOrderOfItsFields(t *testing.T) {
+	s := newSession(t, Options{})
+	s.configure("t", TopicSettings{AckTimeout: 100, MaxDeliveries: 1, DeadLetter: "dead"})
+	s.script(`xgroup create t g 0
+		xadd t 1-0 z 1 dead_topic other a 2 z 3
+		xreadgroup group g one streams t >`)
+	s.pass(101)
+	page, err := s.Topic("dead", s.Stamp).Read(MessageID{}, acceptAll)
+	must(t, err)
+	letter := page.Messages[0].ID
+
+	s.script(`rename t kept
+		set t text`)
+	if _, _, err := s.Topic("dead", s.Stamp).Revive(letter); err != ErrWrongType {
+		t.Errorf("a topic that has become a string: %v", err)
+	}
+	s.script(`xlen dead -> :1
+		rename kept t`)
+
+	topic, id, err := s.Topic("dead", s.Stamp).Revive(letter)
+	must(t, err)
+	s.script(fmt.Sprintf(`xrange %s %s + -> *1 *2 %[2]s *8 z 1 dead_topic other a 2 z 3
+		xlen dead -> :0`, topic, id))
+	s.checkReplica()
+}

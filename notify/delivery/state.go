@@ -75,6 +75,8 @@ type Alert struct {
 	Name        string     `json:"name"`
 	Fingerprint string     `json:"fingerprint"` // as in Alertmanager's API
 	Receivers   []Receiver `json:"receivers"`
+	// Own says that a rule of this server has sent it. It outlasts a deleted rule by some evaluations.
+	Own bool `json:"own,omitempty"`
 }
 
 // Alertmanager is an external Alertmanager. Each shard sends its own alerts to it.

@@ -19,12 +19,21 @@ func (a ackRequest) parse() ([]redisdb.MessageID, error) {
 	}
 	ids := make([]redisdb.MessageID, len(a.IDs))
 	for i, text := range a.IDs {
-		var ok bool
-		if ids[i], ok = redisdb.ParseMessageID(text); !ok || !strings.Contains(text, "-") {
-			return nil, api.BadRequest("%.64q is not the id of a message", text)
+		id, err := parseID(text)
+		if err != nil {
+			return nil, err
 		}
+		ids[i] = id
 	}
 	return ids, nil
+}
+
+func parseID(text string) (redisdb.MessageID, error) {
+	id, ok := redisdb.ParseMessageID(text)
+	if !ok || !strings.Contains(text, "-") {
+		return id, api.BadRequest("%.64q is not the id of a message", text)
+	}
+	return id, nil
 }
 
 func (h *Handler) ack(r *request) error {

@@ -85,16 +85,17 @@ func startWith(t testing.TB, options Options, spaces persist.Options) *fixture {
 }
 
 func router(routes []api.Route) fasthttp.RequestHandler {
-	names := strings.NewReplacer("{topic}", "([^/]+)", "{group}", "([^/]+)")
+	names := strings.NewReplacer("{topic}", "(?P<topic>[^/]+)", "{group}", "(?P<group>[^/]+)", "{id}", "(?P<id>[^/]+)")
 	return func(ctx *fasthttp.RequestCtx) {
 		for _, r := range routes {
-			found := regexp.MustCompile("^" + names.Replace(r.Path) + "$").FindSubmatch(ctx.URI().PathOriginal())
+			pattern := regexp.MustCompile("^" + names.Replace(r.Path) + "$")
+			found := pattern.FindSubmatch(ctx.URI().PathOriginal())
 			if found == nil || r.Methods[0] != string(ctx.Method()) {
 				continue
 			}
 			for i, segment := range found[1:] {
 				name, _ := url.PathUnescape(string(segment))
-				ctx.SetUserValue([]string{"topic", "group"}[i], name)
+				ctx.SetUserValue(pattern.SubexpNames()[i+1], name)
 			}
 			r.Handle(ctx)
 			return
@@ -203,6 +204,24 @@ func TestTheLifeOfATopic(t *testing.T) {
 		DELETE /t -> 204
 		DELETE /t -> 204
 		GET /t/messages -> 404 ...`)
+}
+
+func TestADeadLetterIsRevivedOrRemovedOnce(t *testing.T) {
+	start(t, Options{}).script(`PUT /t {"max_deliveries":1} -> 201 ...
+		PUT /t/groups/g -> 201 ...
+		POST /t/batch {"messages":[{"data":"a"},{"data":"b"}]} -> 201 ...
+		GET /t/groups/g/messages -> 200 ...
+		POST /t/groups/g/nack {"ids":["1000-0","1000-1"]} -> 200 {"nacked":2}
+		POST /t/messages/1000-0/revive -> 409 ...no dead letter...
+		POST /t.dead/messages/1000/revive -> 400 ...not the id of a message...
+		POST /t.dead/messages/1000-0/revive -> 201 {"id":"1000-2","topic":"t"}
+		POST /t.dead/messages/1000-0/revive -> 404 ...has no such message...
+		GET /t/groups/g/messages -> 200 {"messages":[{"id":"1000-2","data":"a","deliveries":1}]}
+		GET /t -> 200 ...,"dead_letters":1}
+		DELETE /t.dead/messages/1000-1 -> 204
+		DELETE /t.dead/messages/1000-1 -> 204
+		GET /t.dead/messages -> 200 {"messages":[],...
+		GET /t -> 200 ..."length":3,...`)
 }
 
 func TestRefusals(t *testing.T) {

@@ -90,6 +90,8 @@ func (h *Handler) Routes(admit func(*fasthttp.RequestCtx) bool) []api.Route {
 		write.On("POST", topic+"/messages", h.serve(h.publishOne)),
 		write.On("POST", topic+"/batch", h.serve(h.publishMany)),
 		read.On("GET", topic+"/messages", h.serve(h.read)).Accepting("limit wait after back").At(api.ByHandler),
+		remove.On("DELETE", topic+"/messages/{id}", h.serve(h.deleteMessage)),
+		remove.On("POST", topic+"/messages/{id}/revive", h.serve(h.revive)),
 		read.On("GET", group, h.serve(h.describeGroup)).Accepting("limit"),
 		write.On("PUT", group, h.serve(h.createGroup)).Accepting("after"),
 		remove.On("DELETE", group, h.serve(h.deleteGroup)),
