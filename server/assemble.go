@@ -220,7 +220,7 @@ func assembleKeys(ctx context.Context, b *base, believed func() time.Time) (keys
 func newAdmin(b *base, taker *snapshot.Taker) *admin {
 	a := &admin{
 		enabled: b.config.Web.EnableAdminAPI, taker: taker, flush: b.db.Flush, seal: b.db.Seal, thin: b.db.Downsample,
-		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), tenant: b.tenants.NameOf, log: b.node.log,
+		blocks: b.db.Blocks, digest: b.db.SealedDigest, damage: damageOf(b.store, b.db), tenant: b.tenantName, log: b.node.log,
 	}
 	if b.common != nil {
 		b.common.admin(a, b.db)

@@ -270,7 +270,7 @@ describe('the node', () => {
   })
   it('places partitions on lanes', () => {
     const p = (start: number, end: number, state: string, resolution: string) =>
-      ({ key: `${start}${resolution}`, start, end, blocks: [], samples: 1, series: 1, bytes: 1, states: [state], resolution })
+      ({ key: `${start}${resolution}`, start, end, tenant: 0, blocks: [], samples: 1, series: 1, bytes: 1, states: [state], resolution })
     const found = lanes([p(0, 50, 'sealed', 'raw'), p(0, 50, 'sealed', '5m')], 20, 100, String)
     expect(found.map((l) => [l.resolution, l.bars.map((b) => [b.state, b.left, b.width])])).toEqual([
       ['raw', [['sealed', 0, 50], ['head', 80, 20]]], ['5m', [['downsampled', 0, 50]]],

@@ -1,14 +1,16 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { follow, hexDump, path, previousID, revived } from '../src/data/topics/api'
+import { follow, hexDump, originOf, path, previousID } from '../src/data/topics/api'
 
 afterEach(() => { vi.unstubAllGlobals() })
 
 it('finds the id before another', () => expect(['5-1', '5-0'].map(previousID)).toEqual(['5-0', '4-18446744073709551615']))
 it('never asks for the topic in place of the group ..', () => expect(() => path('t', '..')).toThrow('cannot ask'))
 it('dumps bytes', () => expect(hexDump('AP9oaQo=', 9, 4)).toBe('0000  00 ff 68 69  ..hi\n0004  0a           .'))
-it('revives a dead letter without its marks', () => {
+it('finds the topic of a dead letter', () => {
   const fields = { trace: 'a', dead_topic: 't', dead_group: 'g', dead_id: '1-0', dead_deliveries: '2' }
-  expect(revived({ id: '2-0', data64: 'AP8=', fields })).toEqual({ topic: 't', content: { data64: 'AP8=', fields: { trace: 'a' } } })
+  expect(originOf({ id: '2-0', fields })).toBe('t')
+  expect(originOf({ id: '2-0', fields, fields64: [[btoa('dead_topic'), btoa('t.dead')]] })).toBe('t.dead')
+  expect(originOf({ id: '2-0', fields: { trace: 'a' } })).toBeUndefined()
 })
 
 it('follows a topic of large messages, and jumps to the end of a busy one', async () => {

@@ -8,14 +8,14 @@ import { alertChangedLink } from '../shared/changedlink'
 import { parseValue } from '../shared/data'
 import { cell, count, visible, type Unit } from '../shared/format'
 import { isLink, Prose } from '../shared/manuallinks'
-import { useData, useLookup } from '../shared/load'
+import { useData, useLookup, useOld } from '../shared/load'
 import { Facts, Problem, Warnings } from '../shared/parts'
 import { formatRoute, type Route } from '../shared/route'
 import { useChange } from '../shared/store'
 import { formatDuration } from '../shared/time'
-import { silenceLink, type Alertmanagers, type Deliveries, type Receiver } from './alertmanager'
+import { silenceLink, type Alertmanagers, type Deliveries } from './alertmanager'
 import { TurnedOff } from './builtin'
-import { ExternalLines, ReceiverLines, Receivers, worstOfEach } from './deliveries'
+import { countFailing, ExternalLines, ReceiverLines, Receivers, worstOfEach } from './deliveries'
 import { AlertGraph, hoursToShow } from './graph'
 import { History, JumpToHistory } from './history'
 import { allAlerts, countAlerts, loadAlerting } from './load'
@@ -26,27 +26,30 @@ import { SilenceForm, Silences, type Silencing } from './silences'
 
 interface Context extends Silencing {
   managers?: Alertmanagers; mayWrite: boolean
-  delivered: Map<string, Receiver[]> // by fingerprint
+  delivered: Map<string, Deliveries['alerts'][number]> // by fingerprint
+  ruleNames?: Set<string> // absent if some rules did not load, or their shard is away
   external: Deliveries['alertmanagers']
 }
 
 const inactiveShownMax = 4
+const zeroTime = new Date(0).toISOString() // stands for a start that the sender has not given
 const isInactive = (l: Listed) => l.alerts.length === 0 && !fails(l.rule)
 
 export function AlertsPage({ route }: { route: Route }) {
   const { data, warnings, error, again } = useData('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
   const sent = useData('deliveries', (signal) => get<Deliveries>('deliveries', {}, signal), refreshMs)
-  const deliveries = sent.error ? undefined : sent.data
-  const delivered = useMemo(() => new Map(deliveries?.alerts.map((a) => [a.fingerprint, a.receivers])), [deliveries])
+  const deliveries = sent.data
+  const delivered = useMemo(() => new Map(deliveries?.alerts.map((a) => [a.fingerprint, a])), [deliveries])
   const managers = data?.managers
   const mayWrite = access?.scopes.includes('write') ?? false
   // The matchers of a new silence may come in the address, as in the link of a notification.
   const [draft, setDraft] = useState(route.parameters.get('silence'))
   useChange(route, () => setDraft(route.parameters.get('silence')))
   const opener = useRef<HTMLButtonElement>(null)
+  const old = useOld()
   const newSilence = managers?.embedded
-    ? <button type="button" ref={opener} disabled={!mayWrite} aria-expanded={draft !== null} onClick={() => setDraft(draft === null ? '' : null)}>New silence</button>
+    ? <button type="button" ref={opener} disabled={!mayWrite || old} aria-expanded={draft !== null} onClick={() => setDraft(draft ?? '')}>New silence</button>
     : managers?.outside[0] && <a class="button" href={silenceLink(managers.outside[0], {})} target="_blank" rel="noopener noreferrer">New silence</a>
   const { state, search, fields } = useFilter(route, ['firing', 'pending', 'silenced', 'inhibited', 'inactive'], newSilence)
   const rules = data?.groups.flatMap((g) => g.rules).filter((r) => !r.received) ?? []
@@ -57,12 +60,14 @@ export function AlertsPage({ route }: { route: Route }) {
   const inactive = listed.filter(isInactive).length
   const foldable = state === '' && search === '' && inactive > inactiveShownMax
   const [shown, more] = useFirst(foldable && !unfolded ? listed.filter((l) => !isInactive(l)) : listed, 40, 'rules')
-  const context: Context = { alerts, managers, mayWrite, delivered, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
+  const ruleNames = warnings?.length || data?.sourceErrors?.length ? undefined : new Set(rules.map((r) => r.name))
+  const context: Context = { alerts, managers, mayWrite, delivered, ruleNames, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
   const facts = {
     Firing: firing, ...(silenced > 0 && { 'Of these silenced': silenced }), ...(inhibited > 0 && { 'Of these inhibited': inhibited }),
-    Pending: pending, Rules: rules.length, Failing: rules.filter(fails).length,
+    Pending: pending, Rules: rules.length, 'Failing rules': rules.filter(fails).length,
+    ...(deliveries && deliveries.receivers.length + deliveries.alertmanagers.length > 0 && { 'Failing receivers': countFailing(deliveries) }),
   }
   const some = rules.length + alerts.length > 0
   // Silences, the history and receivers come after the rules that need attention.
@@ -72,7 +77,9 @@ export function AlertsPage({ route }: { route: Route }) {
   if (foldable) cards.splice(calm, 0, <p key="fold">{fold}</p>)
   if (deliveries) cards.splice(calm, 0, <Receivers key="receivers" deliveries={deliveries} access={access} />)
   if (state === '') cards.splice(calm, 0, <History key="history" groups={data.groups} search={search} receivers={deliveries?.receivers} />)
-  if (managers?.silences.length) cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} {...context} />)
+  if (managers && managers.silences.length + managers.ended.length > 0) {
+    cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} ended={managers.ended} {...context} />)
+  }
   return (
     <>
       <Problem error={error ?? data.managersError} />
@@ -102,7 +109,9 @@ export function AlertsPage({ route }: { route: Route }) {
 // RuleCard opens the graph of the page's leading alert; each further graph costs a click and a query.
 function RuleCard({ listed: { group, rule, alerts }, leading, context }: { listed: Listed; leading: boolean; context: Context }) {
   const active = alerts.length > 0
-  const expected = active && alerts.every((a) => a.labels.severity === 'none') // such as a Watchdog
+  // The Alertmanager keeps the alerts of a deleted or changed rule until the rule's group has resolved them.
+  const leftOver = rule.received && context.ruleNames && alerts.every((a) => context.delivered.get(a.fingerprint ?? '')?.own)
+  const expected = leftOver || (active && alerts.every((a) => a.labels.severity === 'none')) // such as a Watchdog
   const [graphed, setGraphed] = useState(leading && active && !rule.received)
   const [shown, more] = useFirst(alerts, 5, 'alerts')
   const { data: analysed } = useLookup(active && !rule.received ? rule.query : undefined, async () => {
@@ -123,7 +132,7 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
           {fails(rule) ? <em class="state failed">failing</em> : !active && <em class="state">{rule.health === 'ok' ? 'inactive' : 'not yet evaluated'}</em>}
           {group.late && <em class="state pending">late</em>}
           {rule.received
-            ? <span class="note">received by the Alertmanager; no rule here has it</span>
+            ? <span class="note">{whence(Boolean(leftOver), context.ruleNames?.has(rule.name))}</span>
             : <a class="note" href={formatRoute('rules', new URLSearchParams({ search: group.name }))}>{visible(group.name)}</a>}
           {Boolean(rule.duration) && <span class="note">for {formatDuration(rule.duration! * 1000)}</span>}
           {!rule.received && <AdjustLink group={group} rule={rule} />}
@@ -139,6 +148,11 @@ function RuleCard({ listed: { group, rule, alerts }, leading, context }: { liste
   )
 }
 
+function whence(leftOver: boolean, named?: boolean): string {
+  if (!leftOver) return 'received by the Alertmanager; no rule here has it'
+  return named ? 'Its rule no longer has it, resolves shortly' : 'Deleted, resolves shortly'
+}
+
 function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Alert; rule: Rule; unit: Unit; queries?: string[]; silent: Labels[]; context: Context }) {
   const [silencing, setSilencing] = useState(false)
   const opener = useRef<HTMLButtonElement>(null)
@@ -147,7 +161,8 @@ function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Aler
   const age = Date.now() - Date.parse(alert.activeAt)
   const sent = sentLabels(alert)
   const dropped = Object.keys(sent).length === 0
-  const receivers = context.delivered.get(alert.fingerprint ?? '')
+  const receivers = context.delivered.get(alert.fingerprint ?? '')?.receivers
+  const old = useOld()
   const { varve_gap: gap, summary, ...annotations } = alert.annotations
   return (
     <div class="alert">
@@ -168,14 +183,14 @@ function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Aler
         </p>
         <Annotations annotations={annotations} />
         {gap && <p class="warning"><a href="#/status">In a gap</a>: {visible(gap)}</p>}
-        {receivers?.map((r) => <ReceiverLines key={r.name} receiver={r} prefix="To " />)}
+        {receivers?.map((r) => <ReceiverLines key={r.name} receiver={r} since={age < 0 ? zeroTime : alert.activeAt} />)}
         {alert.state === 'firing' && !dropped && !rule.received && <ExternalLines all={context.external} />}
       </div>
       <div class="actions">
         {queries && <a class="button" href={alertChangedLink(queries[0], alert.activeAt, Date.now(), labels, rule.dialect)}>What changed?</a>}
         {queries && <a class="button" href={queryLink(queries, `now-${hoursToShow([alert], Date.now())}h`, 'now', rule.dialect)}>Open in Query</a>}
         {isLink(alert.source ?? '') && <a class="button" href={alert.source} title={visible(alert.source!)} target="_blank" rel="noopener noreferrer">Source</a>}
-        {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} aria-expanded={silencing} onClick={() => setSilencing(!silencing)}>Silence</button>}
+        {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} disabled={old} aria-expanded={silencing} onClick={() => setSilencing(true)}>Silence</button>}
         {managers?.outside[0] && !dropped && !rule.received && <a class="button" href={silenceLink(managers.outside[0], sent)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}
         <Retire host={silentHostOf(alert.labels, silent)} />
       </div>

@@ -4,22 +4,24 @@ import { useState } from 'preact/hooks'
 import { forbids } from '../shared/access'
 import { send, type Access } from '../shared/api'
 import { visible } from '../shared/format'
+import { useOld } from '../shared/load'
 import { Card, Problem } from '../shared/parts'
 import type { Deliveries, Outcome, Receiver } from './alertmanager'
-import { Ago, useFirst } from './shared'
+import { Ago, Moment, useFirst } from './shared'
 
-function Line({ to, outcome: o }: { to: string; outcome: Outcome }) {
-  const delivered = o.lastDelivery && <>delivered <Ago at={o.lastDelivery} /></>
-  return (
-    <p class={o.error ? 'rule-error' : 'note'}>
-      {visible(to)}: {o.error ? <>failed <Ago at={o.lastFailure!} />: {o.error}{delivered && <>; last {delivered}</>}</> : delivered || 'not delivered yet'}
-    </p>
-  )
+// Line is about one alert if it has the time since which that is active. Otherwise it is about all that went to a destination.
+function Line({ to, outcome: o, since }: { to: string; outcome: Outcome; since?: string }) {
+  const earlier = since !== undefined && Date.parse(o.lastDelivery ?? '') < Date.parse(since)
+  const delivered = o.lastDelivery && <>delivered <Ago at={o.lastDelivery} />{earlier && ', for an earlier firing'}</>
+  let text = delivered || (since ? 'not delivered yet' : 'nothing sent since the last start')
+  if (earlier) text = <>this firing is not delivered yet; last {delivered}</>
+  if (o.error) text = <>failed <Ago at={o.lastFailure!} />: {o.error}{delivered && <>; last {delivered}</>}</>
+  return <p class={o.error ? 'rule-error' : 'note'}>{visible(to)}: {text}</p>
 }
 
-export function ReceiverLines({ receiver: { name, integrations }, prefix = '' }: { receiver: Receiver; prefix?: string }) {
+export function ReceiverLines({ receiver: { name, integrations }, since }: { receiver: Receiver; since?: string }) {
   if (integrations.length === 0) return <p class="note">The receiver {visible(name)} sends no notifications: it has no email, webhook or other integration.</p>
-  return <>{integrations.map((i) => <Line key={i.name} to={`${prefix}${name} by ${i.name}`} outcome={i} />)}</>
+  return <>{integrations.map((i) => <Line key={i.name} to={`${since ? 'To ' : ''}${name} by ${i.name}`} outcome={i} since={since} />)}</>
 }
 
 export const ExternalLines = ({ all }: { all: Deliveries['alertmanagers'] }) => (
@@ -33,6 +35,9 @@ export const worstOfEach = (all: Deliveries['alertmanagers']) => {
 }
 
 const failing = (r: Receiver) => Number(r.integrations.some((i) => i.error))
+
+// countFailing counts the receivers and the external Alertmanagers whose last attempt has failed.
+export const countFailing = (d: Deliveries) => d.receivers.filter(failing).length + worstOfEach(d.alertmanagers).filter((a) => a.error).length
 
 export function Receivers({ deliveries, access }: { deliveries: Deliveries; access?: Access }) {
   const [shown, more] = useFirst(deliveries.receivers.toSorted((a, b) => failing(b) - failing(a)), 5, 'receivers')
@@ -52,6 +57,10 @@ export function Receivers({ deliveries, access }: { deliveries: Deliveries; acce
 
 function Testable({ receiver, mayTest }: { receiver: Receiver; mayTest: boolean }) {
   const [test, setTest] = useState<{ sending?: boolean; data?: Receiver; error?: Error }>({})
+  const old = useOld()
+  // A failed test is over once a notification has arrived.
+  const recovered = ({ name, lastFailure = '' }: Receiver['integrations'][number]) =>
+    receiver.integrations.some((i) => i.name === name && Date.parse(i.lastDelivery ?? '') > Date.parse(lastFailure))
   const run = () => {
     if (test.sending) return // A disabled button would lose the focus.
     setTest({ sending: true })
@@ -63,12 +72,14 @@ function Testable({ receiver, mayTest }: { receiver: Receiver; mayTest: boolean 
         <ReceiverLines receiver={receiver} />
         <div role="status">
           {test.sending && <p class="note">Sending…</p>}
-          {test.data?.integrations.map((i) => <p key={i.name}>The test by {i.name} {i.error ? `failed: ${i.error}` : 'was delivered'}.</p>)}
+          {test.data?.integrations.filter((i) => !recovered(i)).map((i) => (
+            <p key={i.name}>The test by {i.name} {i.error ? `failed: ${i.error}` : 'was delivered'}, at <Moment at={(i.lastFailure ?? i.lastDelivery)!} />.</p>
+          ))}
         </div>
         <Problem error={test.error} />
       </div>
       {mayTest && receiver.integrations.length > 0 && (
-        <button type="button" aria-label={`Send test to ${visible(receiver.name)}`} onClick={run}>Send test</button>
+        <button type="button" aria-label={`Send test to ${visible(receiver.name)}`} disabled={old} onClick={run}>Send test</button>
       )}
     </div>
   )

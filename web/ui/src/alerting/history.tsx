@@ -1,12 +1,13 @@
 // The card of the Alerts page that lists what has fired.
 
-import { useMemo, useState } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import { analysis, gapSentences } from '../graph/answers'
 import { alertChangedLink } from '../shared/changedlink'
 import { hasWords } from '../shared/data'
 import { lasting } from '../shared/duration'
 import { counted, visible } from '../shared/format'
 import { useCode, useData } from '../shared/load'
+import { useParameter } from '../shared/parameter'
 import { Card, Problem, Warnings } from '../shared/parts'
 import { labelText, seriesLabels, type Group, type Rule } from '../shared/rules'
 import { useChange } from '../shared/store'
@@ -29,8 +30,9 @@ export function JumpToHistory() {
 }
 
 export function History({ groups, search, receivers = [] }: { groups: Group[]; search: string; receivers?: { name: string }[] }) {
-  const [length, setLength] = useState('1d')
-  const [name, setName] = useState('')
+  const [back, setLength] = useParameter('back', '1d')
+  const length = Object.hasOwn(lengths, back) ? back : '1d'
+  const [name, setName] = useParameter('fired')
   const { data, warnings, error, loading, again } = useData(length + name, (signal) => loadFired(parseDuration(length)!, name, signal), againMs)
   useChange(groups.some((g) => g.rules.some((r) => r.state === 'firing')), again)
   const all = useMemo(() => (data ? firingsOf(data.edges, data.period, groups) : []), [data])
@@ -51,8 +53,9 @@ export function History({ groups, search, receivers = [] }: { groups: Group[]; s
   )
   return (
     <Card title="What fired" class="what-fired" aside={menus}>
-      {loading ? <p class="note">Loading…</p> : error || !data ? <Problem error={error} /> : (
+      {loading ? <p class="note">Loading…</p> : !data ? <Problem error={error} /> : (
         <>
+          <Problem error={error} />
           <Warnings all={warnings?.filter((text) => !gaps.includes(text))} />
           {gaps.length > 0 && <p class="warning">This time has <a href="#/status">gaps</a>, so the list may lack firings.</p>}
           {data.omitted > 0 && (

@@ -2,11 +2,11 @@
 
 import { useState } from 'preact/hooks'
 import { forbids, useAccess } from '../shared/access'
+import { Action } from '../shared/action'
 import { queryInstant, send, type Labels } from '../shared/api'
 import { series } from '../shared/data'
 import { labelName, quoted } from '../shared/format'
 import { useData } from '../shared/load'
-import { Problem } from '../shared/parts'
 import type { Alert, Rule } from '../shared/rules'
 import { refreshMs } from './shared'
 
@@ -28,16 +28,18 @@ export function silentHostOf(alert: Labels, silent: Labels[]): string | undefine
 
 // Retire keeps its note until the alert resolves, although the host stops being silent at once.
 export function Retire({ host }: { host?: string }) {
-  const [outcome, setOutcome] = useState<{ data?: unknown; error?: Error }>({})
+  const [retired, setRetired] = useState(false)
   const refusal = forbids(useAccess().data, 'write', 'Retiring the host')
-  if (!host && !outcome.data) return null
+  if (!host && !retired) return null
   if (refusal) return <span class="note">{refusal}</span>
-  const retire = () => void send('POST', `hosts/retire?host=${encodeURIComponent(host ?? '')}`, {}).then(setOutcome, (error) => setOutcome({ error }))
   return (
     <>
-      {!outcome.data && <button type="button" title="The host is gone for good. Its alerts resolve, and its metrics stay." onClick={retire}>Retire host</button>}
-      <span class="note" role="status">{Boolean(outcome.data) && 'Retired. The alert resolves within two minutes.'}</span>
-      <Problem error={outcome.error} />
+      {!retired && (
+        <Action name="Retire host" verb="Retire the host" danger act={() => send('POST', `hosts/retire?host=${encodeURIComponent(host!)}`, {})}
+          question={`Is ${host} gone for good? Its alerts resolve, and its metrics stay. It is watched again only if it sends again.`}
+          onDone={() => setRetired(true)} />
+      )}
+      <span class="note" role="status">{retired && 'Retired. The alert resolves within two minutes.'}</span>
     </>
   )
 }

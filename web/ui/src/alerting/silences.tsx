@@ -2,12 +2,14 @@
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../shared/access'
+import { Action } from '../shared/action'
 import type { Labels } from '../shared/api'
-import { counted, labelPair, visible } from '../shared/format'
-import { Card, Problem } from '../shared/parts'
+import { closing, FormProblem, Mistake, useForm } from '../shared/form'
+import { count, counted, labelPair, visible } from '../shared/format'
+import { Card } from '../shared/parts'
 import { useStored, useUTC } from '../shared/store'
-import { parseDuration, toSecond } from '../shared/time'
-import { createSilence, expireSilence, extendSilence, type Silence } from './alertmanager'
+import { toSecond, typedDuration } from '../shared/time'
+import { createSilence, expireSilence, extendSilence, newSilence, type Attempt, type Silence } from './alertmanager'
 import { compile, equal, matcherText, parseMatchers, parseStart, type Matcher } from '../shared/matchers'
 import { sentLabels, type Alert } from '../shared/rules'
 import { LabelList, Moment, useFirst } from './shared'
@@ -15,8 +17,8 @@ import { LabelList, Moment, useFirst } from './shared'
 // Silencing is what the forms need from the page: all alerts, and a way to load silences again.
 export interface Silencing { alerts: Alert[]; onChanged(): void }
 
-const readDuration = (text: string) => parseDuration(text.replaceAll(' ', '')) ?? 0
-const noDuration = 'Write a duration such as 30m, 2h or 1d.'
+const readDuration = (text: string) => typedDuration(text) ?? 0
+const aheadMax = typedDuration('100y')!
 const pastMs = 60e3 // a start in this minute counts as now
 
 // matching returns null if the browser cannot tell.
@@ -25,23 +27,17 @@ function matching(matchers: Matcher[], alerts: Alert[]): Alert[] | null {
   return test && alerts.filter((a) => Object.keys(sentLabels(a)).length > 0 && test(sentLabels(a)))
 }
 
-// useSending runs the request of a form.
-function useSending(onDone: () => void) {
-  const [sending, setSending] = useState(false)
-  const [error, setError] = useState<Error>()
-  const send = (request: Promise<unknown>) => {
-    setSending(true)
-    request.then(() => { setError(undefined); onDone() }, setError).finally(() => setSending(false))
-  }
-  return { sending, error, send }
-}
-
 function findObstacle(matchers: Matcher[] | string, start: number | null, ms: number): string {
   if (typeof matchers === 'string') return matchers
   if (compile(matchers)?.({})) return 'Give a label that the alerts have, such as alertname="DiskFull".'
   if (start === null) return 'Write a start such as now, in 2h, 22:00, tomorrow 02:00 or 2026-01-31 22:00.'
   if (start < Date.now() - pastMs) return 'The start has passed.'
-  return ms > 0 ? '' : noDuration
+  return endObstacle(start, ms)
+}
+
+function endObstacle(from: number, ms: number): string {
+  if (ms <= 0) return 'Write a duration such as 30m, 2h or 1d.'
+  return from + ms > Date.now() + aheadMax ? 'A silence must end within 100 years.' : ''
 }
 
 // SilenceForm offers the labels of an alert, or else a field that begins with a text.
@@ -51,9 +47,11 @@ export function SilenceForm({ from, alerts, onChanged, onClose }: Silencing & { 
   const [author, setAuthor] = useStored('author', '')
   const [omitted, setOmitted] = useState<string[]>([])
   const [typed, setTyped] = useState({ matchers: typeof from === 'string' ? from : '', start: 'now', duration: '2h', comment: '' })
-  const { sending, error, send } = useSending(() => { onChanged(); onClose() })
-  const form = useRef<HTMLFormElement>(null)
-  useEffect(() => form.current?.querySelector<HTMLElement>('input:not([type])')?.focus(), [])
+  const form = useForm([typed, omitted])
+  const { cancel, onKeyDown } = closing(form, onClose)
+  const attempts = useRef<Attempt[]>([]).current
+  const element = useRef<HTMLFormElement>(null)
+  useEffect(() => element.current?.querySelector<HTMLElement>('input:not([type])')?.focus(), [])
   const field = (name: keyof typeof typed) => ({
     value: typed[name], onInput: (e: { currentTarget: HTMLInputElement }) => setTyped({ ...typed, [name]: e.currentTarget.value }),
   })
@@ -62,11 +60,16 @@ export function SilenceForm({ from, alerts, onChanged, onClose }: Silencing & { 
   const obstacle = findObstacle(matchers, start, ms)
   const submit = (e: Event) => {
     e.preventDefault()
-    send(createSilence(matchers as Matcher[], parseStart(typed.start, Date.now(), utc)!, ms, { createdBy: author || user, comment: typed.comment }))
+    form.save(async () => {
+      const silence = newSilence(matchers as Matcher[], parseStart(typed.start, Date.now(), utc)!, ms, { createdBy: author || user, comment: typed.comment })
+      attempts.push(silence)
+      await createSilence(silence, attempts.slice(0, -1))
+      onChanged()
+    }, onClose)
   }
   const toggle = (name: string) => setOmitted(omitted.includes(name) ? omitted.filter((other) => other !== name) : [...omitted, name])
   return (
-    <form ref={form} class="silence-form" aria-label="New silence" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+    <form ref={element} class="silence-form" aria-label="New silence" onSubmit={submit} onKeyDown={onKeyDown}>
       <div class="matchers">
         {typeof from === 'string'
           ? <label class="reason">Matchers <input spellcheck={false} autocapitalize="off" placeholder='job="api", env=~"prod.*"' {...field('matchers')} /></label>
@@ -81,10 +84,10 @@ export function SilenceForm({ from, alerts, onChanged, onClose }: Silencing & { 
         <label>Author <input required={user === ''} placeholder={user} value={author} onInput={(e) => setAuthor(e.currentTarget.value)} /></label>
       </div>
       {obstacle ? <p class="note" role="status">{visible(obstacle)}</p> : <Preview matchers={matchers as Matcher[]} alerts={alerts} start={start!} ms={ms} />}
-      <Problem error={error} />
+      <FormProblem form={form} />
       <div>
-        <button type="submit" class="primary" disabled={sending || obstacle !== ''}>Create silence</button>
-        <button type="button" onClick={onClose}>Cancel</button>
+        <button type="submit" class="primary" disabled={form.saving || obstacle !== ''}>Create silence</button>
+        <button type="button" onClick={cancel}>Cancel</button>
       </div>
     </form>
   )
@@ -109,54 +112,72 @@ function Preview({ matchers, alerts, start, ms }: { matchers: Matcher[]; alerts:
   )
 }
 
-export function Silences({ silences, mayWrite, ...silencing }: Silencing & { silences: Silence[]; mayWrite: boolean }) {
+export function Silences({ silences, ended, mayWrite, ...silencing }: Silencing & { silences: Silence[]; ended: Silence[]; mayWrite: boolean }) {
   const [shown, more] = useFirst(silences, 10, 'silences')
+  const [shownEnded, moreEnded] = useFirst(ended, 10, 'ended silences')
   return (
     <Card title="Silences" class="silences">
+      {silences.length === 0 && <p class="note">No silence is active or planned.</p>}
       {shown.map((s) => <SilenceRow key={s.id} silence={s} mayWrite={mayWrite} {...silencing} />)}
       {more}
+      {ended.length > 0 && (
+        <details class="ended">
+          <summary>Ended silences ({count(ended.length)})</summary>
+          {shownEnded.map((s) => (
+            <div key={s.id} class="alert">
+              <div><Matchers silence={s} /><p class="note">ended <Moment at={s.endsAt} /> · {visible(s.createdBy)}: {visible(s.comment)}</p></div>
+            </div>
+          ))}
+          {moreEnded}
+        </details>
+      )}
     </Card>
   )
 }
 
+const Matchers = ({ silence }: { silence: Silence }) => <>{silence.matchers.map((m) => <code class="label">{matcherText(m)}</code>)}</>
+
 function SilenceRow({ silence: s, mayWrite, alerts, onChanged }: Silencing & { silence: Silence; mayWrite: boolean }) {
   const when = toSecond(useUTC()[0])
-  const [longer, setLonger] = useState<string>()
-  const opener = useRef<HTMLButtonElement>(null)
-  const input = useRef<HTMLInputElement>(null)
-  const close = () => { setLonger(undefined); opener.current?.focus() }
-  const { sending, error, send } = useSending(() => { onChanged(); close() })
-  const open = longer !== undefined
-  useEffect(() => { input.current?.focus(); input.current?.select() }, [open])
   const found = useMemo(() => matching(s.matchers, alerts), [s, alerts])
-  const ms = readDuration(longer ?? '')
+  const which = `the silence of ${s.matchers.map(matcherText).join(', ')}`
+  const extend = async ({ longer }: Record<string, string>, attempt: 'first' | 'repeated' | 'anyway') => {
+    const ms = readDuration(longer)
+    const obstacle = endObstacle(Date.parse(s.endsAt), ms)
+    if (obstacle) throw new Mistake(obstacle)
+    await extendSilence(s, ms, when, attempt).finally(onChanged)
+  }
   return (
     <div class="alert">
       <div>
-        {s.matchers.map((m) => <code class="label">{matcherText(m)}</code>)}
+        <Matchers silence={s} />
         <p class="note">
           {s.status.state === 'pending' && <><em class="state pending">planned</em> from <Moment at={s.startsAt} /> </>}
           until <Moment at={s.endsAt} />{found && ` · matches ${counted(found.length, 'alert')}`} · {visible(s.createdBy)}: {visible(s.comment)}
         </p>
-        <Problem error={error} />
       </div>
       {mayWrite && (
         <div class="actions">
-          <button type="button" ref={opener} aria-expanded={open} onClick={() => setLonger(open ? undefined : '2h')}>Extend</button>
-          <button type="button" onClick={() => send(expireSilence(s.id))}>Expire</button>
+          <Action name="Extend" title="Extend the silence" question={`Extend ${which}?`} verb="Extend silence"
+            act={(fields, repeated) => extend(fields, repeated ? 'repeated' : 'first')} anyway={(fields) => extend(fields, 'anyway')}>
+            <Longer end={Date.parse(s.endsAt)} />
+          </Action>
+          <Action name="Expire" title="Expire the silence" verb="Expire silence" danger act={() => expireSilence(s.id)} onDone={onChanged}
+            question={`End ${which} now? The alerts that it matches notify again.`} />
         </div>
       )}
-      {open && (
-        <form class="silence-form" aria-label="Extend the silence" onKeyDown={(e) => e.key === 'Escape' && close()}
-          onSubmit={(e) => { e.preventDefault(); send(extendSilence(s, ms)) }}>
-          <div>
-            <label>Longer by <input ref={input} class="short" value={longer} onInput={(e) => setLonger(e.currentTarget.value)} /></label>
-            <button type="submit" class="primary" disabled={sending || ms <= 0}>Extend silence</button>
-            <button type="button" onClick={close}>Cancel</button>
-            <span class="note" role="status">{ms > 0 ? `It will end at ${when(Date.parse(s.endsAt) + ms)}.` : noDuration}</span>
-          </div>
-        </form>
-      )}
     </div>
+  )
+}
+
+function Longer({ end }: { end: number }) {
+  const when = toSecond(useUTC()[0])
+  const [text, setText] = useState('2h')
+  const ms = readDuration(text)
+  return (
+    <>
+      <label>Longer by <input name="longer" value={text} onFocus={(e) => e.currentTarget.select()} onInput={(e) => setText(e.currentTarget.value)} /></label>
+      <p class="note" role="status">{endObstacle(end, ms) || `From its end at ${when(end)}, that is until ${when(end + ms)}.`}</p>
+    </>
   )
 }

@@ -1,11 +1,15 @@
 // The one way to destroy: a dialog that names what it will touch, asks first, and acts once.
 
-import { render, type ComponentChildren } from 'preact'
+import { render, type ComponentChildren, type RefObject } from 'preact'
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { ApiError } from './api'
+import { hasStatus, useForm } from './form'
 import { visible } from './format'
+import { useOld } from './load'
 import { Problem } from './parts'
 import './action.css'
+
+type Fields = Record<string, string> // those that have a name
 
 export interface Question {
   title: string
@@ -14,8 +18,8 @@ export interface Question {
   danger?: boolean
   children?: ComponentChildren // fields, or details of what will be touched
   review?: boolean // the question is a step of its own, after the fields
-  act(fields: Record<string, string>): Promise<unknown> // gets the fields that have a name
-  anyway?(): Promise<unknown> // deletes whatever is stored; it is offered once act has met a changed value
+  act(fields: Fields, repeated: boolean): Promise<unknown> // repeated: an earlier attempt got no response
+  anyway?(fields: Fields): Promise<unknown> // acts on whatever is stored; it is offered once act has met a changed value
 }
 
 // ask opens a dialog outside the page, and tells whether it has acted. The dialog keeps the
@@ -23,7 +27,8 @@ export interface Question {
 export function ask(question: Question): Promise<boolean> {
   const host = document.body.appendChild(document.createElement('div'))
   return new Promise((resolve) => {
-    const leave = () => host.querySelector('dialog')?.close()
+    // The address is the old one again if the user has chosen to stay with a form.
+    const leave = (e: HashChangeEvent) => location.href !== e.oldURL && host.querySelector('dialog')?.close()
     const closed = (done: boolean) => {
       removeEventListener('hashchange', leave)
       render(null, host)
@@ -46,11 +51,12 @@ interface ActionProps extends Omit<Question, 'title'> {
 
 // Action is a button that asks.
 export function Action({ name, title = name, label, class: look, refusal, onDone, ...question }: ActionProps) {
+  const off = useOld() ? 'The page shows old values.' : refusal
   const open = async () => {
     if (await ask({ title, ...question })) onDone?.()
   }
   return (
-    <button type="button" class={look} aria-label={label} aria-haspopup="dialog" disabled={Boolean(refusal)} title={refusal || undefined}
+    <button type="button" class={look} aria-label={label} aria-haspopup="dialog" disabled={Boolean(off)} title={off || undefined}
       onClick={() => void open()}>{name}</button>
   )
 }
@@ -62,62 +68,77 @@ function dropSecondClick(e: MouseEvent) {
   e.stopPropagation()
 }
 
+// isUnanswered reports whether a request that has failed may still have taken effect.
+const isUnanswered = (error: unknown) => !(error instanceof ApiError) || error.status >= 500
+
+const valuesOf = (dialog: HTMLElement) =>
+  [...dialog.querySelectorAll<HTMLInputElement>('input, textarea, select')].map((field) => (field.type === 'checkbox' ? field.checked : field.value))
+
+// useTyped makes a form of all fields in a dialog, whoever keeps their state.
+function useTyped(dialog: RefObject<HTMLDialogElement | null>) {
+  const [untouched, setUntouched] = useState<unknown[]>([])
+  const [typed, setTyped] = useState(untouched)
+  useLayoutEffect(() => {
+    const first = valuesOf(dialog.current!)
+    setUntouched(first)
+    setTyped(first)
+  }, [])
+  return { form: useForm(typed, { untouched }), onInput: () => setTyped(valuesOf(dialog.current!)) }
+}
+
 // Ask is the dialog itself, for a component whose fields have a state.
 export function Ask({ title, question, verb, danger, children, review, act, anyway, onClose }: Question & { onClose(done: boolean): void }) {
   const dialog = useRef<HTMLDialogElement>(null)
-  const progress = useRef<'open' | 'sent' | 'done'>('open')
+  const past = useRef({ done: false, unanswered: false }).current
   const [confirming, setConfirming] = useState(!review)
-  const [busy, setBusy] = useState(false)
-  const [error, setError] = useState<Error>()
+  const { form, onInput } = useTyped(dialog)
+  const { error, saving } = form
   const id = useId()
+  const changed = hasStatus(error, 412)
+  const forced = changed ? anyway : undefined
   const reviewing = Boolean(review) && confirming
   useLayoutEffect(() => dialog.current!.showModal(), [])
+  useLayoutEffect(() => {
+    if (!error) return
+    past.unanswered ||= isUnanswered(error)
+    if (review && !forced) setConfirming(false) // A failure leads back to the fields, unless there is a way on.
+  }, [error])
   // The focus is never on the button that confirms, so a second Enter changes nothing.
   useLayoutEffect(() => {
     dialog.current!.querySelector<HTMLElement>(':is(input, textarea, select):enabled, .retreat')?.focus()
-  }, [confirming, error])
-  const changed = error instanceof ApiError && error.status === 412
-  const forced = changed ? anyway : undefined
-  const confirm = async (form: HTMLFormElement) => {
-    if (progress.current !== 'open') return
-    progress.current = 'sent'
-    setBusy(true)
-    try {
-      await (forced ?? act)(Object.fromEntries(new FormData(form)) as Record<string, string>)
-      progress.current = 'done'
-      addEventListener('click', dropSecondClick, { capture: true, once: true })
-      close()
-    } catch (e) {
-      progress.current = 'open'
-      setError(e as Error)
-      setConfirming(!review)
-      setBusy(false)
-    }
+  }, [confirming, saving])
+  const close = () => dialog.current?.close()
+  const finish = () => {
+    past.done = true
+    addEventListener('click', dropSecondClick, { capture: true, once: true })
+    close()
   }
   const submit = (e: Event) => {
     e.preventDefault()
-    if (confirming) return void confirm(e.currentTarget as HTMLFormElement)
-    setError(undefined)
-    setConfirming(true)
+    if (!confirming) {
+      form.dismiss()
+      return setConfirming(true)
+    }
+    const fields = Object.fromEntries(new FormData(e.currentTarget as HTMLFormElement)) as Fields
+    form.save(() => (forced ? forced(fields) : act(fields, past.unanswered)), finish)
   }
-  const close = () => dialog.current?.close()
-  const unanswered = error && (!(error instanceof ApiError) || error.kind === 'network' || [502, 504].includes(error.status))
   return (
-    <dialog ref={dialog} class="action" aria-labelledby={id} onClose={() => onClose(progress.current === 'done')}>
-      <form onSubmit={submit}>
+    <dialog ref={dialog} class="action" aria-labelledby={id} onClose={() => onClose(past.done)}
+      onCancel={(e) => form.mayClose() || e.preventDefault()}>
+      <form onSubmit={submit} onInput={onInput}>
         <h2 id={id}>{visible(title)}</h2>
-        {children && <fieldset disabled={reviewing}>{children}</fieldset>}
+        {children && <fieldset disabled={reviewing || saving}>{children}</fieldset>}
         {confirming && <p class="question" role="alert">{visible(question)}</p>}
         <Problem error={error} />
         {changed && <p class="note">Cancel to see what is stored.</p>}
-        {unanswered && <p class="note">The server may have got the request. Look before you repeat it.</p>}
-        {busy && <p class="note" role="status"><span class="spinner" /> The request is sent. Closing this does not take it back.</p>}
+        {error && isUnanswered(error) && <p class="note">The request may have taken effect.</p>}
+        {saving && <p class="note" role="status"><span class="spinner" /> The request is sent. Closing this does not take it back.</p>}
         <div class="toolbar" key={String(confirming)}>
-          {reviewing && !busy
+          {reviewing && !saving
             ? <button type="button" class="retreat" onClick={() => setConfirming(false)}>Back</button>
-            : <button type="button" class="retreat" onClick={close}>{busy ? 'Close' : 'Cancel'}</button>}
-          <button type="submit" class={danger && confirming ? 'danger' : 'primary'} disabled={busy} onClick={dropSecondClick}>
-            {!confirming ? 'Continue' : forced ? 'Delete anyway' : verb}
+            : <button type="button" class="retreat" onClick={() => form.mayClose() && close()}>{saving ? 'Close' : 'Cancel'}</button>}
+          <button type="submit" class={danger && confirming ? 'danger' : 'primary'} disabled={saving} onClick={dropSecondClick}>
+            {!confirming ? 'Continue' : forced ? `${verb.split(' ')[0]} anyway` : verb}
           </button>
         </div>
       </form>

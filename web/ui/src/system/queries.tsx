@@ -2,9 +2,10 @@
 
 import { useState } from 'preact/hooks'
 import { against, useAccess } from '../shared/access'
-import { get, remove, type ActiveQuery, type LedgerEntry } from '../shared/api'
-import { count, formatNumber, visible } from '../shared/format'
-import { useData } from '../shared/load'
+import { Action } from '../shared/action'
+import { get, remove, type Access, type ActiveQuery, type ClusterStatus, type LedgerEntry } from '../shared/api'
+import { beginning, count, formatNumber, visible } from '../shared/format'
+import { useData, useLookup } from '../shared/load'
 import { Card, Problem } from '../shared/parts'
 import { Expression } from '../promql/expression'
 
@@ -15,29 +16,24 @@ export function QueriesPage() {
   const [order, setOrder] = useState<Order>('cpuSeconds')
   const active = useData('active', (signal) => get<{ queries: ActiveQuery[] }>('status/active_queries', {}, signal), 1000)
   const ledger = useData('ledger ' + order, (signal) => get<{ entries: LedgerEntry[]; total: number }>('status/query_ledger', { sort: order, limit: 200 }, signal), 10000)
-  const [failed, setFailed] = useState<Error | undefined>()
-  const end = async (id: string | number) => {
-    try {
-      await remove('status/active_queries', { id: String(id) })
-      active.again()
-    } catch (e) {
-      setFailed(e as Error)
-    }
-  }
   const entries = ledger.data?.entries ?? []
   const { data: access } = useAccess()
   const refusal = access && against(access)
   return (
     <>
-      <Card title="Running now" aside={<span class="note">{active.data?.queries.length ?? 0}</span>}>
-        <Problem error={active.error ?? failed} />
-        {active.data?.queries.length === 0 && <p class="empty">No query runs at the moment.</p>}
+      {access && <Whose access={access} />}
+      <Card title="Running now" aside={<span class="note">{active.data?.queries.length}</span>}>
+        <Problem error={active.error} />
+        {active.data?.queries.length === 0 && <p class="empty">None of these queries runs at the moment.</p>}
         {(active.data?.queries ?? []).map((q) => (
           <div key={q.id} class="running asked">
             <Expression text={q.query} />
             <span class="cost">{String(q.phase)} · {formatNumber(Number(q.ageSeconds), 'seconds')} · {count(Number(q.samples ?? 0))} samples · {visible(`${q.client ?? ''} ${q.user ?? ''} ${q.dashboard ?? ''}`)}</span>
             {Number(q.seriesTotal) > 0 && <progress max={Number(q.seriesTotal)} value={Number(q.seriesDone)} aria-label="Series done" />}
-            {refusal === '' && <button type="button" class="danger" onClick={() => void end(q.id)}>Cancel</button>}
+            {refusal === '' && (
+              <Action name="Cancel" class="danger" title="Cancel the query" verb="End the query" danger onDone={active.again}
+                question={`End ${beginning(q.query, 300)}? Its client gets an error.`} act={() => remove('status/active_queries', { id: String(q.id) })} />
+            )}
           </div>
         ))}
         {refusal && (active.data?.queries.length ?? 0) > 0 && <p class="note">To cancel a query: {refusal}</p>}
@@ -45,7 +41,7 @@ export function QueriesPage() {
       <Card title="What queries have cost" aside={
         <label>By <select value={order} onChange={(e) => setOrder(e.currentTarget.value as Order)}>{Object.entries(orders).map(([k, name]) => <option key={k} value={k}>{name}</option>)}</select></label>}>
         <Problem error={ledger.error} />
-        {entries.length === 0 && <p class="empty">No query has run yet.</p>}
+        {ledger.data && entries.length === 0 && <p class="empty">No query has run yet.</p>}
         {entries.length > 0 && (
           <div class="scroll" tabIndex={0} role="region" aria-label="Ledger">
             <table class="result cards">
@@ -70,5 +66,22 @@ export function QueriesPage() {
         )}
       </Card>
     </>
+  )
+}
+
+// Whose says which queries the page lists, and leads to the others.
+function Whose({ access }: { access: Access }) {
+  const { data: cluster } = useLookup(access.wholeNode ? 'nodes' : undefined, (signal) => get<ClusterStatus>('status/cluster', {}, signal))
+  const others = cluster?.nodes?.filter((n) => !n.self && n.http) ?? []
+  const node = cluster?.alone ? 'this server' : `this node${cluster?.node ? `, ${visible(cluster.node)},` : ''}`
+  return (
+    <p class="note whose">
+      This page lists the PromQL queries that {node} got for the tenant {visible(access.tenant)}.
+      {others.length > 0 && <> Each other node has its own: {others.map((n, i) => (
+        <>{i > 0 && ', '}<a href={`${location.protocol}//${n.http}${location.pathname}#/queries`}>{visible(n.name)}</a></>
+      ))}.</>}
+      {(cluster?.sharding?.shards.length ?? 0) > 1 && <> So have the nodes of the <a href="#/cluster">other shards</a>.</>}
+      {access.wholeNode && <> Queries of documents are not listed: <a href="#/documents">Documents</a> shows the slow ones once they have ended.</>}
+    </p>
   )
 }

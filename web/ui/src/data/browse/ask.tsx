@@ -4,6 +4,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks'
 import { useAccess } from '../../shared/access'
 import { read, request } from '../../shared/api'
 import { beginning, visible } from '../../shared/format'
+import { useOld } from '../../shared/load'
 import './browse.css'
 
 // askKV returns the response of a route below /kv/, or throws its refusal.
@@ -13,9 +14,11 @@ export async function askKV(path: string, options: RequestInit = {}): Promise<Re
   return response
 }
 
-// useWriting says why the caller may not write; it is empty if they may.
+// useWriting says why the caller may not write now; it is empty if they may.
 export function useWriting(): string {
   const { data } = useAccess()
+  const old = useOld()
+  if (old) return 'Changes are off while the page shows old values.'
   if (!data) return 'Your scopes are not known yet.'
   return data.scopes.includes('write') ? '' : `Changes need the scope write, which ${data.user} does not have.`
 }

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks'
 import { Ask } from '../../shared/action'
 import { ApiError } from '../../shared/api'
+import { Conflict, hasStatus, Mistake } from '../../shared/form'
 import { beginning, count, visible } from '../../shared/format'
 import { useData } from '../../shared/load'
 import { download, Long, Problem } from '../../shared/parts'
@@ -74,7 +75,7 @@ export function OneDocument({ view, turn, onChange }: { view: Finding; turn: num
       <header><h2 ref={heading} tabIndex={-1}><Long text={view.id!.replace(/^\{"\$oid":"(\w+)"\}$/, '$1')} /></h2><a href={list}>Close</a></header>
       <Problem error={error} />
       {data === null && <p class="empty">There is no such document. Somebody may have deleted it.</p>}
-      {data && !error && <>
+      {data && <>
         <div class="toolbar">
           <button type="button" disabled={Boolean(scope || data.refusal)} onClick={() => setWish({ deletes: false, stored: data })}>Edit</button>
           <button type="button" class="danger" disabled={scope !== ''} onClick={() => setWish({ deletes: true, stored: data })}>Delete</button>
@@ -97,29 +98,55 @@ function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; del
   const [text, setText] = useState(() => shownText(stored))
   const which = `the document ${named(view.id!)} in ${named(view.collection)}`
   const send = (method: string, body?: string) => async () => {
-    await askKV(documentPath(view), { method, body, headers: { 'If-Match': stored.etag } }).catch((e) => {
-      throw e instanceof ApiError && e.status === 412 ? new ApiError('nothing was written: it has changed since it was read', e.kind, 412) : e
+    await askKV(documentPath(view), { method, body, headers: { 'If-Match': stored.etag } }).catch(async (e) => {
+      if (!hasStatus(e, 412)) throw e
+      // An attempt whose response was lost has changed the document too.
+      const { data: now } = await load(view, AbortSignal.timeout(30_000))
+      const done = body === undefined ? !now : now && shownText(now) === visible(indented(body))
+      if (!done) throw new Conflict('nothing was written: it has changed since it was read')
     })
   }
+  const force = (method: string, body?: string) => () => askKV(documentPath(view), { method, body })
   if (deletes) {
     return <Ask title="Delete the document" question={`Delete ${which}?`} verb="Delete permanently" danger act={send('DELETE')}
-      anyway={async () => { await askKV(documentPath(view), { method: 'DELETE' }) }} onClose={onClose} />
+      anyway={force('DELETE')} onClose={onClose} />
   }
   return (
-    <Ask review title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} onClose={onClose}>
+    <Ask review title="Edit the document" question={`Replace ${which}?`} verb="Replace" act={send('PUT', text)} anyway={force('PUT', text)} onClose={onClose}>
       <Field label="Document" value={text} set={setText} rows={16} required />
       {types}
     </Ask>
   )
 }
 
+// newObjectID has the time first, as those of the server, so that documents stay in the order of their insertion.
+function newObjectID(): string {
+  const random = [...crypto.getRandomValues(new Uint8Array(8))].map((byte) => byte.toString(16).padStart(2, '0'))
+  return `{"$oid":"${Math.floor(Date.now() / 1000).toString(16)}${random.join('')}"}`
+}
+
+// namesID reports whether a document, whose names need no quotes, has an _id of its own.
+export function namesID(text: string): boolean {
+  let depth = 0
+  for (const [token] of text.matchAll(/(?<=[{,]\s*)(["']?)_id\1\s*:|"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[{}]/g)) {
+    if (token.endsWith(':') && depth === 1) return true
+    if (token === '{') depth++
+    if (token === '}') depth--
+  }
+  return false
+}
+
 export function NewDocument({ collection: first, onClose }: { collection: string; onClose(): void }) {
   const [collection, setCollection] = useState(first)
   const [text, setText] = useState('')
+  // With an _id from the browser, a second attempt after a lost response stores the same document.
+  const [ownID] = useState(newObjectID)
   const insert = async () => {
-    if (!text.trim().startsWith('{')) throw new ApiError('a document must be a JSON object', 'bad_data', 400)
-    const answer = await (await askKV(collectionPath(collection), { method: 'POST', body: text })).text()
-    location.assign(documentsLink({ collection, id: member(answer, '_id') }))
+    if (!text.trim().startsWith('{')) throw new Mistake('a document must be a JSON object')
+    let id: string | undefined = ownID
+    if (namesID(text)) id = member(await (await askKV(collectionPath(collection), { method: 'POST', body: text })).text(), '_id')
+    else await askKV(documentPath({ collection, id }), { method: 'PUT', body: text })
+    location.assign(documentsLink({ collection, id }))
   }
   return (
     <Ask review title="New document" question={`Insert this document into ${named(collection)}?`} verb="Insert" act={insert} onClose={onClose}>

@@ -6,6 +6,7 @@ import { counted } from '../../shared/format'
 import { Field, named } from './ask'
 import { escape, ofBase64, ofText, plainText, toBase64, unescape } from './bytes'
 import { editKey, etcd, kindName, sizeText, type Edit, type Element, type Kind, type Shown, type View } from './source'
+import { storeAnyway, storeEdit } from './store'
 
 export interface Wish { op: Exclude<Edit['op'], 'create'>; shown: Shown; element?: Element }
 
@@ -49,8 +50,18 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
   const { type, etag, etcd: revisions } = shown
   const value = useElement(type, op === 'add_element', op === 'set' ? shown.value64 : element?.value64)
   const [ttl, setTTL] = useState('')
-  const send = (edit: () => Omit<Edit, 'op'>) => ({ onClose, act: () => editKey(view.space!, view.key!, { op, ...edit() }) })
-  const anyway = (edit: Omit<Edit, 'op'>) => () => editKey(view.space!, view.key!, { op, ...edit, anyway: true })
+  // The index of a list may name another element by now, so that has no way around a conflict.
+  const mayForce = type !== 'list' || !element
+  const send = (edit: () => Omit<Edit, 'op'>) => ({
+    onClose,
+    act: (_: unknown, repeated: boolean) => storeEdit(view, { op, ...edit() }, repeated, shown),
+    anyway: mayForce ? () => storeAnyway(view, { op, ...edit() }) : undefined,
+  })
+  const remove = (edit: Omit<Edit, 'op'>) => ({
+    onClose,
+    act: () => editKey(view.space!, view.key!, { op, ...edit }),
+    anyway: mayForce ? () => editKey(view.space!, view.key!, { op, ...edit, anyway: true }) : undefined,
+  })
   const { one } = elementWords[type]
   const part = `the ${one} “${named(escape(ofBase64(element?.name64)))}” of ${place(view)}`
   const seen = { type, name64: element?.name64, old64: element?.value64 }
@@ -69,7 +80,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       )
     }
     case 'delete':
-      return <Ask title="Delete the key" verb="Delete permanently" danger {...send(() => ({ etag }))} anyway={anyway({ etag })}
+      return <Ask title="Delete the key" verb="Delete permanently" danger {...remove({ etag })}
         question={`Delete ${place(view)}, a ${kindName(type)} of ${sizeText(type, shown.size)}?${hidden}`} />
     case 'add_element':
       return <Ask review title={`Add ${/^e/.test(one) ? 'an' : 'a'} ${one}`} verb="Add" question={`Add this ${one} to ${place(view)}?`}
@@ -78,8 +89,7 @@ export function Change({ view, wish: { op, shown, element }, onClose }: Props) {
       return <Ask review title={`Edit the ${one}`} verb="Replace" question={`Change ${part}?`}
         {...send(() => ({ ...seen, value64: value.edit().value64 }))}>{value.fields}</Ask>
     case 'delete_element':
-      return <Ask title={`Remove the ${one}`} verb="Remove permanently" danger {...send(() => seen)}
-        anyway={type === 'list' ? undefined : anyway(seen)} // The index may name another element by now.
+      return <Ask title={`Remove the ${one}`} verb="Remove permanently" danger {...remove(seen)}
         question={`Remove ${part}?${shown.size === 1 && type !== 'stream' ? ' This also deletes the key.' : ''}`} />
   }
 }
@@ -95,7 +105,8 @@ export function NewKey({ view, onClose }: { view: View; onClose(created?: View):
   const type = ofRedis ? chosen : 'string'
   const value = useElement(type, true)
   const created = { space, key: escape(unescape(key)) }
-  const act = () => editKey(space, key, { op: 'create', type, ttl: ttl.trim(), content_type: typed ? contentType.trim() : '', ...value.edit() })
+  const act = (_: unknown, repeated: boolean) =>
+    storeEdit({ space, key }, { op: 'create', type, ttl: ttl.trim(), content_type: typed ? contentType.trim() : '', ...value.edit() }, repeated)
   return (
     <Ask review title="New key" verb="Create" question={`Create ${place(created)}? An existing key is not overwritten.`} act={act}
       onClose={(done) => onClose(done ? created : undefined)}>

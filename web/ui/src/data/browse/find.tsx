@@ -1,6 +1,6 @@
 // The documents of one collection: a query, a page of its results, and how it ran.
 
-import { useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { count, counted } from '../../shared/format'
 import { useData } from '../../shared/load'
 import { Card, Problem, Warnings } from '../../shared/parts'
@@ -26,7 +26,7 @@ async function find(view: Finding, signal: AbortSignal) {
 }
 
 // asPipeline writes the filter that somebody has begun with as the first stage.
-const asPipeline = ({ filter }: Finding) => `[\n  {$match: ${filter?.trim() || '{}'}}\n]`
+const asPipeline = (filter: string) => `[\n  {$match: ${filter.trim() || '{}'}}\n]`
 
 export function Find({ view, total, onChange }: { view: Finding; total?: number; onChange(): void }) {
   const [turn, setTurn] = useState(0)
@@ -37,16 +37,11 @@ export function Find({ view, total, onChange }: { view: Finding; total?: number;
     onChange()
   }
   const { collection, filter, sort, projection, pipeline, cursor, id } = view
-  const switchTo = (pipeline?: string) => location.assign(documentsLink({ collection, filter, sort, projection, pipeline }))
   const asked = JSON.stringify([filter, sort, projection, pipeline])
   return (
     <>
       <Card title={`Documents in ${collection}`}
         aside={<button type="button" disabled={refusal !== ''} onClick={() => setInserting(true)}>New document</button>}>
-        <div class="tabs query-kind" role="group" aria-label="Kind of query">
-          <button type="button" aria-pressed={!pipeline} onClick={() => switchTo(undefined)}>Query</button>
-          <button type="button" aria-pressed={Boolean(pipeline)} onClick={() => switchTo(pipeline ?? asPipeline(view))}>Pipeline</button>
-        </div>
         <QueryForm view={view} onAgain={refresh} />
         <Reasons all={[refusal]} />
         {view.explain && <Explain key={`${asked} ${turn}`} view={view} />}
@@ -60,27 +55,50 @@ export function Find({ view, total, onChange }: { view: Finding; total?: number;
   )
 }
 
+// QueryForm keeps what was typed for the query and for the pipeline. A switch between them runs only what has run before.
 function QueryForm({ view, onAgain }: { view: Finding; onAgain(): void }) {
-  const given = { filter: view.filter ?? '', sort: view.sort ?? '', projection: view.projection ?? '', pipeline: view.pipeline ?? '' }
-  const [typed, setTyped] = useState(given)
-  useChange(JSON.stringify(given), () => setTyped(given))
+  const { collection, filter = '', sort = '', projection = '', pipeline = '' } = view
+  const [typed, setTyped] = useState({ filter, sort, projection, pipeline })
+  const last = useRef({ run: pipeline, offered: '' }).current // pipelines
+  useChange(JSON.stringify([filter, sort, projection]), () => setTyped((t) => ({ ...t, filter, sort, projection })))
+  useChange(pipeline, () => {
+    if (pipeline === '' || pipeline === last.run) return
+    last.run = pipeline
+    setTyped((t) => ({ ...t, pipeline }))
+  })
+  const switchTo = (pipeline?: string) => location.assign(documentsLink({ collection, filter, sort, projection, pipeline }))
+  const toPipeline = () => {
+    if (!pipeline && typed.pipeline === last.offered) {
+      last.run = asPipeline(filter)
+      last.offered = asPipeline(typed.filter)
+      setTyped({ ...typed, pipeline: last.offered })
+    }
+    switchTo(last.run)
+  }
   const run = (explain?: string) => {
-    const link = documentsLink({ collection: view.collection, ...typed, explain })
+    const asked = pipeline ? { filter, sort, projection, pipeline: typed.pipeline } : { ...typed, pipeline: '' }
+    const link = documentsLink({ collection, ...asked, explain })
     return link === location.hash ? onAgain() : location.assign(link)
   }
-  const field = (name: keyof typeof given, label: string, hint: string, rows?: number) => (
+  const field = (name: keyof typeof typed, label: string, hint: string, rows?: number) => (
     <Field label={label} hint={hint} rows={rows} value={typed[name]} set={(text) => setTyped((t) => ({ ...t, [name]: text }))} />
   )
   return (
-    <form class="search-data finding" role="search" onSubmit={(e) => { e.preventDefault(); run() }}>
-      {view.pipeline ? field('pipeline', 'Stages', '[{$group: {_id: "$city", total: {$sum: "$total"}}}]', 6) : <>
-        {field('filter', 'Filter', '{age: {$gt: 30}}')}
-        {field('sort', 'Sort', '-age,name')}
-        {field('projection', 'Projection', 'name,age')}
-      </>}
-      <button type="submit" class="primary">{view.pipeline ? 'Run' : 'Find'}</button>
-      <button type="button" onClick={() => run('1')}>Explain</button>
-    </form>
+    <>
+      <div class="tabs query-kind" role="group" aria-label="Kind of query">
+        <button type="button" aria-pressed={!pipeline} onClick={() => switchTo(undefined)}>Query</button>
+        <button type="button" aria-pressed={Boolean(pipeline)} onClick={toPipeline}>Pipeline</button>
+      </div>
+      <form class="search-data finding" role="search" onSubmit={(e) => { e.preventDefault(); run() }}>
+        {pipeline ? field('pipeline', 'Stages', '[{$group: {_id: "$city", total: {$sum: "$total"}}}]', 6) : <>
+          {field('filter', 'Filter', '{age: {$gt: 30}}')}
+          {field('sort', 'Sort', '-age,name')}
+          {field('projection', 'Projection', 'name,age')}
+        </>}
+        <button type="submit" class="primary">{pipeline ? 'Run' : 'Find'}</button>
+        <button type="button" onClick={() => run('1')}>Explain</button>
+      </form>
+    </>
   )
 }
 
@@ -103,7 +121,7 @@ function Results({ view, turn, total }: { view: Finding; turn: number; total?: n
       : data && <span class="note" role="status">{of.startsWith(' of') ? data.documents.length : counted(data.documents.length, 'document')}{of}</span>}>
       <Problem error={error} />
       <Warnings all={warnings} />
-      {data && !error && (data.documents.length === 0 ? <p class="empty">{nothing}</p> : <>
+      {data && (data.documents.length === 0 ? <p class="empty">{nothing}</p> : <>
         <Export view={view} />
         <Grid view={view} documents={data.documents} />
         {data.cut && <p class="note">These are the first {pipelineDocuments} results. An export has all of them.</p>}

@@ -1,6 +1,6 @@
 // One key: what is known of it, its value by type, and the buttons that change it.
 
-import { useMemo, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { lasting } from '../../shared/duration'
 import { count, counted, formatNumber, visible } from '../../shared/format'
 import { useData } from '../../shared/load'
@@ -14,13 +14,36 @@ import { Change, elementWords, type Wish } from './edits'
 import { indented, isContainer } from './json'
 import { downloadLink, keysLink, kindName, showKey, sizeText, type Element, type Shown, type View } from './source'
 
-export function remaining(expires: string): string {
-  const seconds = Math.ceil((Date.parse(expires) - Date.now()) / 1000)
+export function remaining(expires: string | number): string {
+  const seconds = Math.ceil((new Date(expires).getTime() - Date.now()) / 1000)
   return seconds > 0 ? `in ${lasting(seconds)}` : 'now'
 }
 
+const [expiryWaitMin, expiryWaitMax] = [1000, 86400e3]
+
+// useExpiry loads a key again when it or one of its fields is due, and reports whether the key has expired.
+// The server decides that, since the browser's clock may differ and a client may have renewed the key.
+function useExpiry(shown: Shown | null | undefined, again: () => void, onGone: () => void): boolean {
+  const [due, setDue] = useState(false)
+  useEffect(() => {
+    if (shown === null && due) onGone()
+    if (!shown) return
+    setDue(false)
+    const ofKey = shown.expires ? Date.parse(shown.expires) : Infinity
+    const next = Math.min(ofKey, ...(shown.elements ?? []).map((e) => e.expires ?? Infinity))
+    if (next - Date.now() > expiryWaitMax) return
+    const timer = setTimeout(() => {
+      setDue(next === ofKey)
+      again()
+    }, Math.max(next - Date.now(), expiryWaitMin))
+    return () => clearTimeout(timer)
+  }, [shown])
+  return due
+}
+
 export function Key({ view, turn, onChange }: { view: View; turn: number; onChange(): void }) {
-  const { data, warnings, error } = useData(`${turn} ${view.from}`, (signal) => showKey(view, signal))
+  const { data, warnings, error, again } = useData(`${turn} ${view.from}`, (signal) => showKey(view, signal))
+  const expired = useExpiry(data, again, onChange)
   // A wish keeps the key as it was shown, which is the condition of the change.
   const [wish, setWish] = useState<Wish>()
   const heading = useArrival<HTMLHeadingElement>()
@@ -38,8 +61,8 @@ export function Key({ view, turn, onChange }: { view: View; turn: number; onChan
       </header>
       <Problem error={error} />
       <Warnings all={warnings} />
-      {data === null && <p class="empty">There is no such key. It may have expired, or somebody has deleted it.</p>}
-      {data && !error && <Content view={view} shown={data} onWish={(op, element) => setWish({ op, element, shown: data })} />}
+      {data === null && <p class="empty">{expired ? 'This key has expired.' : 'There is no such key. It may have expired, or somebody has deleted it.'}</p>}
+      {data && <Content view={view} shown={data} onWish={(op, element) => setWish({ op, element, shown: data })} />}
       {wish && <Change view={view} wish={wish} onClose={closed} />}
     </section>
   )
@@ -135,6 +158,7 @@ function valueText({ value64, fields64 }: Element): string {
 
 function Elements({ shown: { type, size, elements = [] }, onWish }: { shown: Shown; onWish?: OnWish }) {
   const words = elementWords[type]
+  const when = toSecond(useUTC()[0])
   if (elements.length === 0) return <p class="empty">This page has no elements.</p>
   return (
     <>
@@ -150,7 +174,7 @@ function Elements({ shown: { type, size, elements = [] }, onWish }: { shown: Sho
               return (
                 <tr key={`${i} ${name}`}>
                   <td class={type === 'list' || type === 'stream' ? 'when' : undefined}><Long text={name} /></td>
-                  {words.value && <td><Long text={valueText(e)} /></td>}
+                  {words.value && <td><Long text={valueText(e)} />{e.expires && <div class="note">expires {when(e.expires)}, {remaining(e.expires)}</div>}</td>}
                   {(onWish || e.cut) && (
                     <td class="number">
                       {e.cut ? <em class="state suspect">cut</em> : <>{words.changes && button('set_element', 'Edit')} {button('delete_element', 'Remove')}</>}

@@ -2,6 +2,7 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { count, counted, formatNumber, percentage } from '../../shared/format'
+import { useStanding } from '../../shared/load'
 import { escape, ofBase64, toParameter, unescape } from './bytes'
 import { load, path, type Row } from './source'
 
@@ -63,6 +64,7 @@ export interface Counting { level?: Level; error?: Error; busy: boolean; further
 // useLevel counts anew at each turn, and shows the earlier count meanwhile. The search of a component never changes.
 export function useLevel(search: Search, turn: number): Counting {
   const [state, setState] = useState<Omit<Counting, 'further'>>({ busy: true })
+  const askedAt = useRef<number | undefined>(undefined)
   const control = useRef<AbortController | undefined>(undefined)
   const run = async (level: Level | undefined, quietly: boolean) => {
     control.current?.abort()
@@ -73,15 +75,19 @@ export function useLevel(search: Search, turn: number): Counting {
       for (let busy = true; busy;) {
         level = addStep(level, await loadStep(search, level?.next ?? '', signal), search.limit)
         busy = level.next !== undefined && Date.now() - start < countMillis(level)
-        if (!signal.aborted && !(busy && quietly)) setState({ level, busy })
+        if (signal.aborted || (busy && quietly)) continue
+        askedAt.current = start
+        setState({ level, busy })
       }
     } catch (error) {
-      if (!signal.aborted) setState({ level, error: error as Error, busy: false })
+      if (!signal.aborted) setState((s) => ({ level: level ?? s.level, error: error as Error, busy: false }))
     }
   }
   useEffect(() => {
     void run(undefined, state.level !== undefined)
     return () => control.current?.abort()
   }, [turn])
+  const { level, error } = state
+  useStanding({ askedAt: askedAt.current, old: Boolean(level && error), error, again: () => void run(undefined, level !== undefined) })
   return { ...state, further: () => void run(state.level, false) }
 }

@@ -12,7 +12,7 @@ export const etcd = 'etcd:keys'
 export type Kind = 'string' | 'hash' | 'list' | 'set' | 'zset' | 'stream'
 export interface Revisions { revision: number; created: number; version: number; lease?: string; lease_ttl?: number }
 export interface Row { key?: string; key64?: string; type: Kind; size?: number; expires?: string; concurrent?: number; etcd?: Revisions }
-export interface Element { name64: string; value64?: string; fields64?: string[]; cut?: boolean }
+export interface Element { name64: string; value64?: string; fields64?: string[]; expires?: number; cut?: boolean }
 export interface Shown {
   type: Kind; size: number; etag: string; expires?: string; content_type?: string; value64?: string
   elements?: Element[]; next?: string; concurrent?: number; etcd?: Revisions

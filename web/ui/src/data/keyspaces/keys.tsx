@@ -63,23 +63,28 @@ async function loadSpaces(signal: AbortSignal) {
   return reply
 }
 
-export function Policies() {
+// Policies takes the figures of keyspaces in memory from the page, which has them already.
+export function Policies({ inMemory }: { inMemory: { name: string; keys: number; usedBytes: number; warning?: string }[] }) {
   const { data, error } = useData('spaces', loadSpaces, 30000)
+  const spaces = data?.spaces.map((s): Space => {
+    const held = inMemory.find((k) => k.name === s.name)
+    return held ? { ...s, size: { keys: held.keys, bytes: held.usedBytes, accuracy: held.warning ? 'at least' : 'exact' } } : s
+  })
   const placed = data?.spaces.some((s) => s.shards)
   return (
     <Card title="Keyspaces over HTTP" aside={data?.next && <span class="note">the first {data.spaces.length}</span>}>
       <Problem error={error} />
       {!data && !error && <Loading />}
-      {data && (data.spaces.length === 0 ? <p class="empty">There is none yet. The first PUT to /kv/v1/NAME/KEY creates one.</p> : (
+      {spaces && (spaces.length === 0 ? <p class="empty">There is none yet. The first PUT to /kv/v1/NAME/KEY creates one.</p> : (
         <table class="result stacked-rows" aria-label="Policies">
           <thead><tr><th>Keyspace</th><th>Engine</th><th class="number">Keys</th><th class="number">Size</th>{placed && <th>Stored on</th>}<th>Policy</th></tr></thead>
           <tbody>
-            {data.spaces.map((s) => (
+            {spaces.map((s) => (
               <tr key={s.name}>
                 <td class="lead setting"><a href={keysLink({ space: s.name })}>{s.name}</a></td>
                 <td data-label="Engine">{s.policy?.engine}</td>
                 <td class="number" data-label="Keys">{s.size && roughly(s.size, 'keys')}</td>
-                <td class="number" data-label="Size">{s.size && roughly(s.size, 'bytes')}</td>
+                <td class="number" data-label="Size">{s.size && roughly(s.size, 'bytes')}{s.size && s.policy?.engine === 'memory' && ' of memory'}</td>
                 {placed && <td data-label="Stored on">{s.shards ? partsText(s.shards) : 'shard 1'}{s.moving && ', moving'}</td>}
                 <td class={s.error ? 'line reason' : 'line'}>
                   {visible(s.error ?? (s.declared ? policyText(s.policy ?? {}) : 'not declared'))}

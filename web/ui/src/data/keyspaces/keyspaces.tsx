@@ -51,7 +51,7 @@ function AllKeyspaces({ route }: { route: Route }) {
       <Problem error={error ?? access.error} />
       {!data && !absent && !error && !access.error && <Card title="Keyspaces in memory"><Loading /></Card>}
       {absent ? <Card title="Keyspaces in memory"><p class="empty">{absent}</p></Card> : data && <Served status={data} name={route.parameters.get('name') ?? `redis:${route.parameters.get('database')}`} />}
-      {access.data?.wholeNode && <><HotKeys /><Policies /></>}
+      {access.data?.wholeNode && <><HotKeys /><Policies inMemory={data?.keyspaces ?? []} /></>}
     </>
   )
 }

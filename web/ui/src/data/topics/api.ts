@@ -1,6 +1,7 @@
 // The routes below /kv/topics. Nothing here takes a message from a group.
 
-import { ApiError, getKV, request } from '../../shared/api'
+import { ApiError, getKV, request, type Reply } from '../../shared/api'
+import { hasStatus } from '../../shared/form'
 import { formatRoute } from '../../shared/route'
 
 export interface Settings {
@@ -12,7 +13,7 @@ export interface Topic {
   settings: Settings | null // null: a plain Redis stream
 }
 export interface Group {
-  name: string; last_delivered: string; lag: number; pending: number; oldest_age_seconds?: number
+  name: string; last_delivered: string; lag: number; pending: number; oldest_age_seconds?: number; missed?: number; missed_since?: string
   consumers?: Consumer[]; oldest_pending?: Pending[]
 }
 export interface Consumer { name: string; pending: number; seen: string }
@@ -40,7 +41,19 @@ export async function send(method: string, to: string, body?: object): Promise<v
   throw new ApiError(refusal.error ?? `the server returned ${response.status}`, refusal.errorType ?? 'unknown', response.status)
 }
 
-export const publish = (topic: string, message: Content) => send('POST', `${path(topic)}/batch`, { messages: [message] })
+// find gives null for a topic or a group that is not there.
+export const find = <T>(to: string, signal: AbortSignal): Promise<Reply<T | null>> =>
+  getKV<T>(to, signal).catch((e) => (hasStatus(e, 404) ? { data: null } : Promise.reject(e)))
+
+const searchedMax = 1000
+
+// publish looks first whether an attempt without a response has stored the message, if there was one.
+export async function publish(topic: Topic, message: Content, repeated: boolean) {
+  const body = (m: Content) => m.data64 ?? btoa(Array.from(new TextEncoder().encode(m.data), (byte) => String.fromCharCode(byte)).join(''))
+  const since = repeated ? (await readPage(topic.name, topic.last, 0, searchedMax, AbortSignal.timeout(30_000))).messages : []
+  if (since.some((m) => body(m) === body(message))) return
+  await send('POST', `${path(topic.name)}/batch`, { messages: [message] })
+}
 
 // An id is a time in milliseconds and a sequence number, of 64 bits each.
 const idNumber = (id: string) => id.split('-').reduce((n, part) => (n << 64n) + BigInt(part), 0n)
@@ -80,10 +93,11 @@ export async function follow(topic: string, last: Page | undefined, signal: Abor
   return { next: fresh.next, messages: [...last.messages, ...fresh.messages].slice(-pageSize), missed: last.missed || fresh.missed }
 }
 
-// revived returns the topic of a dead letter and its original content, or null for another message.
-export function revived({ id: _, fields = {}, ...content }: Message): { topic: string; content: Content } | null {
-  const { dead_topic: topic, dead_group: _group, dead_id: id, dead_deliveries: _deliveries, ...own } = fields
-  return topic && id ? { topic, content: { ...content, fields: own } } : null
+// originOf returns the topic that gave up a dead letter. One that has died twice repeats the field, and the last counts.
+export function originOf({ fields = {}, fields64 = [] }: Message): string | undefined {
+  if (!fields.dead_id) return undefined
+  const repeated = fields64.findLast(([name]) => atob(name) === 'dead_topic')
+  return repeated ? new TextDecoder().decode(Uint8Array.from(atob(repeated[1]), (c) => c.charCodeAt(0))) : fields.dead_topic
 }
 
 // hexDump writes the first bytes of base64 with their offsets and their printable characters.

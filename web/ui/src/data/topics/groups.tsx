@@ -1,14 +1,13 @@
 // The groups of a topic, and the consumers and pending messages of one.
 
-import { Ago, queryLink, useFirst } from '../../alerting/shared'
+import { Ago, Moment, queryLink, useFirst } from '../../alerting/shared'
 import { roughly } from '../../shared/rules'
-import { getKV } from '../../shared/api'
 import { count, counted, seriesName } from '../../shared/format'
 import { Listing, type Column } from '../../shared/listing'
 import { useData } from '../../shared/load'
 import { breakable, Card, Problem } from '../../shared/parts'
 import { TopicAction } from './action'
-import { link, path, send, type Consumer, type Group, type Pending, type Topic } from './api'
+import { find, link, path, send, type Consumer, type Group, type Pending, type Topic } from './api'
 
 export const refreshMs = 2000
 const lateSeconds = 600 // as in the alert VarveTopicGroupBehind
@@ -22,7 +21,8 @@ export function Groups({ topic, chosen, onChanged }: { topic: Topic; chosen: str
     ['Group', (g) => <a href={link({ topic: topic.name, group: g.name })} aria-current={g.name === chosen}>{breakable(g.name || '""')}</a>, 'lead'],
     ['Lag', (g) => count(g.lag), 'number'],
     ['Pending', (g) => count(g.pending), 'number'],
-    ['Oldest age', (g) => (g.lag + g.pending > 0 ? <Age seconds={g.oldest_age_seconds ?? 0} /> : 'caught up'), 'number'],
+    ['Oldest age', (g) => (g.lag + g.pending > 0 ? <Age seconds={g.oldest_age_seconds ?? 0} /> : g.missed ? 'none waits' : 'caught up'), 'number'],
+    ['Missed', (g) => (g.missed ? <span class="late">{count(g.missed)}</span> : '0'), 'number'],
   ]
   const create = ({ name, after }: Record<string, string>) => send('PUT', path(topic.name, name), { after })
   const aside = (
@@ -39,7 +39,10 @@ export function Groups({ topic, chosen, onChanged }: { topic: Topic; chosen: str
           <>
             <Listing label="All groups" rows={shown} columns={columns} />
             {more}
-            <p class="note legend-line">Lag: not yet delivered. Pending: delivered, and not yet acknowledged. Oldest age: of the oldest message of either kind.</p>
+            <p class="note legend-line">
+              Lag: not yet delivered. Pending: delivered, and not yet acknowledged. Oldest age: of the oldest message of either kind.
+              Missed: removed before the group acknowledged them{shown[0].missed_since && <>, since <Moment at={shown[0].missed_since} /></>}.
+            </p>
           </>
         )}
       </Card>
@@ -53,7 +56,7 @@ const consumerColumns: Column<Consumer>[] = [
 ]
 
 function GroupView({ topic, name, onChanged }: { topic: Topic; name: string; onChanged(): void }) {
-  const load = async (signal: AbortSignal) => getKV<Group>(`${path(topic.name, name)}?limit=${pendingMax}`, signal)
+  const load = async (signal: AbortSignal) => find<Group>(`${path(topic.name, name)}?limit=${pendingMax}`, signal)
   const { data: group, error, again } = useData(name, load, refreshMs)
   const [consumers, more] = useFirst(group?.consumers ?? [], 10, 'consumers')
   if (!group) return <Problem error={error} />

@@ -16,7 +16,7 @@ import '../../shared/operate.css'
 import './topics.css'
 
 const pageSize = 50
-const refreshMs = 5000
+const [refreshMs, refreshMsMax] = [5000, 80_000]
 
 export function TopicsPage({ route }: { route: Route }) {
   const { data: access, error } = useAccess()
@@ -57,7 +57,7 @@ function AllTopics({ parameters }: { parameters: URLSearchParams }) {
   )
 }
 
-const most = (t: Topic, field: 'lag' | 'oldest_age_seconds') => t.groups.reduce((n, g) => Math.max(n, g[field] ?? 0), 0)
+const most = (t: Topic, field: 'lag' | 'oldest_age_seconds' | 'missed') => t.groups.reduce((n, g) => Math.max(n, g[field] ?? 0), 0)
 const namedMax = 3
 
 function GroupNames({ topic }: { topic: Topic }) {
@@ -79,24 +79,35 @@ const columns: Column<Topic>[] = [
   ['Largest lag', (t) => t.groups.length > 0 && count(most(t, 'lag')), 'number'],
   ['Pending', (t) => t.groups.length > 0 && count(t.groups.reduce((n, g) => n + g.pending, 0)), 'number'],
   ['Oldest age', (t) => most(t, 'oldest_age_seconds') > 0 && <Age seconds={most(t, 'oldest_age_seconds')} />, 'number'],
-  ['Dead letters', (t) => t.dead_letters && <a class="dead" href={link({ topic: t.name, show: 'dead' })}>{count(t.dead_letters)}</a>, 'number'],
+  ['Missed', (t) => most(t, 'missed') > 0 && <span class="late" title="by one group">{count(most(t, 'missed'))}</span>, 'number'],
 ]
+
+// deadLetters counts a whole topic for dead letters, so it says if others may send there.
+function deadLetters(t: Topic, all: Topic[]) {
+  if (!t.dead_letters) return undefined
+  const to = t.settings!.dead_letter!
+  const shared = all.some((other) => other !== t && other.settings?.dead_letter === to)
+  return (
+    <>
+      <a class="dead" href={link({ topic: t.name, show: 'dead' })}>{count(t.dead_letters)}</a>
+      {(shared || to !== `${t.name}.dead`) && <div class="note shared-letters">in {breakable(to)}{shared && ', shared with other topics'}</div>}
+    </>
+  )
+}
 
 function Found({ parameters }: { parameters: URLSearchParams }) {
   const [prefix, after] = [parameters.get('prefix') ?? '', parameters.get('after') ?? '']
   const [typed, setTyped] = useState(prefix)
   useEffect(() => setTyped(prefix), [prefix])
   const query = new URLSearchParams({ limit: String(pageSize), ...(prefix && { prefix }), ...(after && { after }) })
-  const { data, error, again } = useData(String(query), async (signal) => {
+  const [every, setEvery] = useState(refreshMs)
+  const { data, error } = useData(String(query), async (signal) => {
     const began = performance.now()
-    const { data } = await getKV<{ topics: Topic[]; next?: string }>(`topics?${query}`, signal)
-    return { data: { ...data, tookMs: performance.now() - began } }
-  })
-  // A list scans all keys of the database, so a slow one is repeated less often.
-  useEffect(() => {
-    const timer = setTimeout(again, Math.max(refreshMs, 20 * (data?.tookMs ?? 0)))
-    return () => clearTimeout(timer)
-  }, [data, error])
+    const reply = await getKV<{ topics: Topic[]; next?: string }>(`topics?${query}`, signal)
+    // A list scans all keys of the database, so a slow one is repeated less often.
+    if (20 * (performance.now() - began) > every) setEvery(Math.min(2 * every, refreshMsMax))
+    return reply
+  }, every)
   return (
     <>
       <form class="toolbar" onSubmit={(e) => { e.preventDefault(); location.hash = link({ prefix: typed }) }}>
@@ -104,7 +115,9 @@ function Found({ parameters }: { parameters: URLSearchParams }) {
         <button type="submit">Search</button>
       </form>
       <Problem error={error} />
-      {!data ? !error && <p class="empty">Loading…</p> : data.topics.length > 0 ? <Listing label="All topics" rows={data.topics} columns={columns} /> : (
+      {!data ? !error && <p class="empty">Loading…</p> : data.topics.length > 0 ? (
+        <Listing label="All topics" rows={data.topics} columns={[...columns, ['Dead letters', (t) => deadLetters(t, data.topics), 'number']]} />
+      ) : (
         <p class="empty">{prefix || after ? 'No topic matches.' : 'There is no topic yet. The first message to /kv/topics/NAME/messages creates one.'}</p>
       )}
       {data && (after || data.next) && (

@@ -5,12 +5,12 @@ import { count, counted, formatNumber, visible } from '../../shared/format'
 import { useData } from '../../shared/load'
 import { breakable, Facts, Problem } from '../../shared/parts'
 import { TopicAction } from './action'
-import { link, path, publish, send, type Settings, type Topic } from './api'
+import { find, link, path, publish, send, type Settings, type Topic } from './api'
 import { Groups, refreshMs } from './groups'
 import { Messages } from './messages'
 
 export function TopicView({ name, parameters }: { name: string; parameters: URLSearchParams }) {
-  const { data: topic, error, again } = useData(name, async (signal) => getKV<Topic>(path(name), signal), refreshMs)
+  const { data: topic, error, again } = useData(name, async (signal) => find<Topic>(path(name), signal), refreshMs)
   const deadLetter = topic?.settings?.dead_letter
   const remove = () => send('DELETE', path(name))
   return (
@@ -27,15 +27,15 @@ export function TopicView({ name, parameters }: { name: string; parameters: URLS
         )}
       </div>
       <Problem error={error} />
-      {!topic ? !error && <p class="empty">Loading…</p> : (
+      {!topic ? !error && <p class="empty">{topic === null ? 'There is no such topic. Somebody may have deleted it.' : 'Loading…'}</p> : (
         <>
           <Facts rows={[
             ['Messages', count(topic.length)], ['Size', formatNumber(topic.bytes, 'bytes', 3)], ['Total published', count(topic.published)],
-            ['Dead letters', deadLetter ? <a href={link({ topic: name, show: 'dead' })}>{count(topic.dead_letters ?? 0)}</a> : 'off'],
+            ['Dead letters', deadLetter ? <a href={link({ topic: name, show: 'dead' })}>{count(topic.dead_letters ?? 0)} in {breakable(deadLetter)}</a> : 'off'],
           ]} />
           <p class="note">{visible(describe(topic.settings))}</p>
           <Groups topic={topic} chosen={parameters.get('group')} onChanged={again} />
-          <Messages topic={topic} parameters={parameters} />
+          <Messages topic={topic} parameters={parameters} onChanged={again} />
         </>
       )}
     </>
@@ -56,7 +56,8 @@ function describe(s: Settings | null): string {
 interface Props { topic: Topic; onDone(): void }
 
 function Publish({ topic, onDone }: Props) {
-  const act = ({ body, base64 }: Record<string, string>) => publish(topic.name, base64 ? { data64: body.replace(/\s/g, '') } : { data: body })
+  const act = ({ body, base64 }: Record<string, string>, repeated: boolean) =>
+    publish(topic, base64 ? { data64: body.replace(/\s/g, '') } : { data: body }, repeated)
   const question = `This adds one message to ${topic.name}, for ${counted(topic.groups.length, 'group')}. It cannot be taken back.`
   return (
     <TopicAction name="Publish" verb="Publish message" question={question} act={act} onDone={onDone}>
@@ -72,16 +73,23 @@ const fields: [Exclude<keyof Settings, 'drop_acked'>, string, 'number' | 'text']
 ]
 
 function Configure({ topic, onDone }: Props) {
-  const act = (typed: Record<string, string>) => {
-    const given = fields.filter(([name]) => typed[name] !== '').map(([name, , type]) => [name, type === 'number' ? Number(typed[name]) : typed[name]])
-    return send('PUT', path(topic.name), { ...Object.fromEntries(given), drop_acked: Boolean(typed.drop_acked) })
+  const shown = (name: keyof Settings) => String(topic.settings?.[name] ?? '')
+  // The request replaces all settings. So the fields that were not changed here get what is stored by now.
+  const act = async (typed: Record<string, string>) => {
+    const settings: Record<string, unknown> = { ...(await getKV<Topic>(path(topic.name))).data.settings }
+    for (const [name, , type] of fields.filter(([name]) => typed[name] !== shown(name))) {
+      if (typed[name] === '') delete settings[name]
+      else settings[name] = type === 'number' ? Number(typed[name]) : typed[name]
+    }
+    if (Boolean(typed.drop_acked) !== Boolean(topic.settings?.drop_acked)) settings.drop_acked = Boolean(typed.drop_acked)
+    return send('PUT', path(topic.name), settings)
   }
-  const question = 'A shorter retention removes the oldest messages at once, acknowledged or not.'
+  const question = `A shorter retention removes the oldest messages of ${topic.name} at once, acknowledged or not.`
   return (
     <TopicAction name="Settings" verb="Save settings" question={question} act={act} onDone={onDone}>
       <div class="halves">
         {fields.map(([name, hint, type]) => (
-          <label key={name}>{name} <input name={name} type={type as 'text'} placeholder={hint} defaultValue={String(topic.settings?.[name] ?? '')} /></label>
+          <label key={name}>{name} <input name={name} type={type as 'text'} placeholder={hint} defaultValue={shown(name)} /></label>
         ))}
       </div>
       <label><input type="checkbox" name="drop_acked" defaultChecked={topic.settings?.drop_acked} /> drop_acked: remove what all groups have acknowledged</label>

@@ -6,12 +6,13 @@ import { Culprits } from './culprits'
 import { choiceNames, Daily, rowsDefault, type Choices } from './daily'
 import { count, formatNumber, quoted } from '../../shared/format'
 import { useData } from '../../shared/load'
+import { currentParameters } from '../../shared/parameter'
 import { Bars, Card, Facts, Problem } from '../../shared/parts'
 import { formatRoute, type Route } from '../../shared/route'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
 import { Unread } from './unread'
-import { countBy, narrow, tableLink } from './usage'
+import { countBy, narrow, tableLink, uncounted } from './usage'
 
 const open = (expr: string) => { location.hash = tableLink(expr) }
 
@@ -30,7 +31,7 @@ async function reach(match: string[]): Promise<string> {
 
 async function toSeries(name: string) {
   const selector = narrow('', '__name__', '=', name)
-  open(`last_over_time(${selector}[${await reach([selector])}])`)
+  open(`last_over_time(${uncounted(selector)}[${await reach([selector])}])`)
 }
 
 async function toLabel(name: string) {
@@ -47,7 +48,7 @@ async function toPair(pair: string) {
 
 // toMetric explores a metric if it has samples in the hour that the explore page shows.
 async function toMetric(name: string) {
-  if (await hasSamples([narrow('', '__name__', '=', name)], '1h')) location.hash = formatRoute('explore', new URLSearchParams({ search: name, metric: name }))
+  if (await hasSamples([narrow('', '__name__', '=', name)], '1h')) location.hash = formatRoute('explore', new URLSearchParams({ search: name, metric: name, 'label.__ignore_usage__': '' }))
   else await toSeries(name)
 }
 
@@ -79,7 +80,7 @@ export function CardinalityPage({ route }: { route: Route }) {
   const { parameters } = route
   const choices = Object.fromEntries(choiceNames.map((name) => [name, parameters.get(name) ?? ''])) as Choices
   const choose = (changed: Partial<Choices>) => {
-    location.hash = formatRoute('cardinality', new URLSearchParams(Object.entries({ ...choices, ...changed }).filter(([, value]) => value !== '')))
+    location.hash = formatRoute('cardinality', new URLSearchParams(Object.entries({ ...Object.fromEntries(currentParameters()), ...changed }).filter(([, value]) => value !== '')))
   }
   return (
     <>

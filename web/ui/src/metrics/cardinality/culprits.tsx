@@ -13,9 +13,8 @@ const load = (signal: AbortSignal) => get<Report>('status/health', { only: 'seri
 
 export function Culprits() {
   const { data, error } = useData('culprits', load, 5000)
-  if (error) return <Problem error={error} />
   const findings = data?.parts.find((p) => p.name === 'series')?.findings ?? []
-  return <>{findings.map((f) => <Culprit key={`${f.tenant} ${f.text}`} {...f} />)}</>
+  return <><Problem error={error} />{findings.map((f) => <Culprit key={`${f.tenant} ${f.text}`} {...f} />)}</>
 }
 
 function Culprit({ figure, text, tenant, since, details = [], rule, advice }: Finding) {

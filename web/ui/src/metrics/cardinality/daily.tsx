@@ -6,7 +6,8 @@ import { visible } from '../../shared/format'
 import { useData } from '../../shared/load'
 import { breakable, Card, Facts, Problem } from '../../shared/parts'
 import { useChange } from '../../shared/store'
-import { countBy, difference, formatAmount, formatDifference, narrow, shiftDate, tableLink, type Measure, type StoredDay, type UsageReport, type UsageRow } from './usage'
+import { NextSteps } from './next'
+import { countBy, difference, formatAmount, formatDifference, narrow, shiftDate, tableLink, uncounted, type Measure, type StoredDay, type UsageReport, type UsageRow } from './usage'
 import '../../shared/operate.css'
 
 export const choiceNames = ['date', 'compare', 'match', 'label', 'sort', 'limit'] as const
@@ -33,7 +34,7 @@ export function Daily({ choices, choose }: Chooser) {
         <Problem error={error ?? days.error} />
         {data?.warnings.map((w) => <p key={w} class="warning">{visible(w)}</p>)}
       </Card>
-      {data && !error && <Report report={data.report} choices={data.choices} choose={choose} />}
+      {data && <Report report={data.report} choices={data.choices} choose={choose} />}
     </section>
   )
 }
@@ -93,12 +94,15 @@ function Report({ report, choices, choose }: Chooser & { report: UsageReport }) 
   // Series that are gone are found on the day on which they were there.
   const link = (row: UsageRow, expr: string) => tableLink(expr, row.series > 0 ? report.date : report.compare)
   const metric = (row: UsageRow) => narrow(choices.match, '__name__', '=', row.name!)
+  // The steps are about a whole metric, so the selector must name nothing else.
+  const only = report.metrics.map((m) => m.name!).find((name) => [name, narrow('', '__name__', '=', name)].includes(choices.match))
   const pair = (row: UsageRow) => narrow(choices.match, row.name!, '=', row.value!)
   return (
     <>
       <Facts rows={measures.map((m) => [m === 'bytes' ? 'Estimated bytes, with memory' : headings[m], <Figure key={m} row={report.total} measure={m} compared={compared} />])} />
+      {only && <NextSteps metric={only} label={report.labels.find((l) => l.name !== '__name__')} />}
       <div class="columns rankings">
-        <Ranking title="Metrics" rows={report.metrics} {...sorted} onPick={(r) => choose({ match: metric(r) })} link={(r) => link(r, `last_over_time(${metric(r)}[1d])`)} />
+        <Ranking title="Metrics" rows={report.metrics} {...sorted} onPick={(r) => choose({ match: metric(r) })} link={(r) => link(r, `last_over_time(${uncounted(metric(r))}[1d])`)} />
         <Ranking title="Labels" rows={report.labels} compared={compared} columns={['bytes', 'series', 'values']} by="values" onPick={(r) => choose({ label: r.name })}
           link={(r) => link(r, countBy(r.name!, [narrow(choices.match, r.name!, '!=', '')], '1d'))} />
         <Ranking title={choices.label ? `Values of ${choices.label}` : 'Label pairs'} rows={report.pairs} {...sorted} onPick={(r) => choose({ match: pair(r), label: '' })}

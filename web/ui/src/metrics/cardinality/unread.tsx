@@ -5,7 +5,9 @@ import { get } from '../../shared/api'
 import { lasting } from '../../shared/duration'
 import { count, counted, percentage, visible } from '../../shared/format'
 import { useData } from '../../shared/load'
+import { useParameter } from '../../shared/parameter'
 import { breakable, Card, download, Problem } from '../../shared/parts'
+import { parseDuration } from '../../shared/time'
 import { formatAmount } from './usage'
 
 interface Metric { name: string; series: number; bytes: number; lastRead?: string; by?: string; unread: boolean; spared?: string }
@@ -14,12 +16,13 @@ interface Report {
   broad?: { selector: string; metrics: number }[]; ignored?: string[]; obstacles?: string[]; missed?: string[]; policy?: string
 }
 
+const periods = ['1d', '7d', '30d', '90d', '365d'] // The address may name any other.
+
 export function Unread({ limit, onPick }: { limit: number; onPick(name: string, date: string): void }) {
-  const [since, setSince] = useState('30d')
+  const [since, setSince] = useParameter('unread', '30d')
   const [ignore, setIgnore] = useState<string[]>([])
-  const [search, setSearch] = useState('')
-  const { data, error, loading } = useData(JSON.stringify([since, ignore]), (signal) => get<Report>('status/usage', { since, ignore }, signal))
-  const r = error ? undefined : data
+  const [search, setSearch] = useParameter('metric')
+  const { data: r, error, loading, old } = useData(JSON.stringify([since, ignore]), (signal) => get<Report>('status/usage', { since, ignore }, signal))
   const rows = r?.metrics.filter((m) => m.name.includes(search.trim())).slice(0, limit) ?? []
   const most = Math.max(1, ...rows.map((m) => m.bytes))
   const reasons = [...r?.obstacles ?? [], ...r?.missed ?? []]
@@ -27,13 +30,13 @@ export function Unread({ limit, onPick }: { limit: number; onPick(name: string, 
     <section aria-label="Who reads what" aria-busy={loading}>
       <Card title="Unread metrics first" aside={loading && <span class="spinner" role="status" aria-label="Loading reads" />}>
         <div class="toolbar daily">
-          <label class="date">Unread for <select value={since} onChange={(e) => setSince(e.currentTarget.value)}>{[1, 7, 30, 90, 365].map((n) => <option key={n} value={`${n}d`}>{counted(n, 'day')}</option>)}</select></label>
+          <label class="date">Unread for <select value={since} onChange={(e) => setSince(e.currentTarget.value)}>{[...new Set([...periods, since])].map((p) => <option key={p} value={p}>{periods.includes(p) ? counted(parseInt(p), 'day') : p}</option>)}</select></label>
           <label class="date">Metric <input type="search" value={search} spellcheck={false} autocapitalize="off" onInput={(e) => setSearch(e.currentTarget.value)} /></label>
-          <button type="button" disabled={loading || !r?.policy} onClick={() => download('unread.yml', 'application/yaml', r!.policy!)}>Download policy</button>
+          <button type="button" disabled={loading || old || !r?.policy} onClick={() => download('unread.yml', 'application/yaml', r!.policy!)}>Download policy</button>
         </div>
         <Problem error={error} />
         {r?.knownSeconds === 0 && <p>Reads are not known, so a metric that seems unread may have readers.</p>}
-        {r && r.knownSeconds > 0 && <p><strong>{percentage(r.unreadBytes / Math.max(1, r.bytes))}</strong> of the bytes of {r.date} were not read in the last {lasting(Math.min(r.knownSeconds, parseInt(since) * 86400))}. Reads are known for {lasting(r.knownSeconds)}.</p>}
+        {r && r.knownSeconds > 0 && <p><strong>{percentage(r.unreadBytes / Math.max(1, r.bytes))}</strong> of the bytes of {r.date} were not read in the last {lasting(Math.min(r.knownSeconds, (parseDuration(since) ?? 0) / 1000))}. Reads are known for {lasting(r.knownSeconds)}.</p>}
         {reasons.length > 0 && <div class="note">No policy is advised:<ul>{reasons.map((text) => <li key={text}>{visible(text)}</li>)}</ul></div>}
         {r?.broad?.map((b) => (
           <p key={b.selector} class="note">

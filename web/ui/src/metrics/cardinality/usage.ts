@@ -35,10 +35,13 @@ export function narrow(selector: string, name: string, operator: '=' | '!=', val
   return present ? selector : `${metric}{${matchers === '' ? '' : matchers + ', '}${added}}`
 }
 
+// uncounted keeps a selector from counting as a read. Otherwise a look at a metric would take it off the list of unread ones.
+export const uncounted = (selector: string) => narrow(selector, '__ignore_usage__', '=', '')
+
 // countBy counts the series that had a sample at any time of a range. A plain selector would
 // miss those that ended more than five minutes ago.
 export const countBy = (label: string, selectors: string[], range: string) =>
-  `topk(100, ${selectors.map((s) => `count by (${labelName(label)}) (last_over_time(${s}[${range}]))`).join(' or ')})`
+  `topk(100, ${selectors.map((s) => `count by (${labelName(label)}) (last_over_time(${uncounted(s)}[${range}]))`).join(' or ')})`
 
 // tableLink opens an expression as a table: now, or at the last millisecond of a UTC day.
 export function tableLink(expr: string, date?: string): string {

@@ -119,7 +119,9 @@ function Member({ n, state, trail, now, when, refused }: MemberProps) {
     ...(n.state === 'up' ? [] : [['Last seen', n.heard ? `${when(n.heard)}, ${lasting(ago)} ago` : 'not yet'] as [string, string]]),
     ['Role', (n.role === 'voter' ? 'votes' : 'keeps a copy, has no vote') + (n.leads.length ? `, leader of ${list(n.leads)}` : '')],
     ['Lag', behind.length > 0 ? lagText(behind) : lacks[wrong] ?? 'none'],
-    ['Version', visible(n.version)], ['Address', <code>{visible(n.http || n.address)}</code>],
+    // A node tells its version and its HTTP address itself, so those of a stopped one may be unknown.
+    ['Version', visible(n.version) || 'unknown until it responds'],
+    ['Address', n.http ? <code>{visible(n.http)}</code> : <>unknown until it responds; its cluster port is <code>{visible(n.address)}</code></>],
   ]
   return (
     <Card title={n.name} class={wrong === 'down' ? 'alarm' : ''} aside={<span>{n.self && <em class="state">this node</em>}<em class={'state ' + (state === n.state ? state : 'suspect')}>{n.copying ? 'copying' : states[state] ?? state}</em></span>}>

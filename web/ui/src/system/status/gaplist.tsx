@@ -1,7 +1,7 @@
 // The part of the status page that lists the gaps, and accepts or forgets one.
 
-import { useState } from 'preact/hooks'
 import { against } from '../../shared/access'
+import { Action } from '../../shared/action'
 import { change, get, remove, type Access } from '../../shared/api'
 import { visible } from '../../shared/format'
 import { Prose } from '../../shared/manuallinks'
@@ -35,10 +35,8 @@ const effects = {
 const endsByItself = (g: Listed) => ['shard', 'detour', 'damage', ...(g.state === 'lost' && !g.accepted ? [] : ['recording', 'owed'])].includes(g.cause)
 
 function Row({ gap: g, access, utc, onChanged }: { gap: Listed; access: Access; utc: boolean; onChanged(): void }) {
-  const [asking, setAsking] = useState(false)
-  const [error, setError] = useState<Error>()
   const verb = g.accepted ? 'Reopen' : g.state === 'lost' ? 'Forget' : 'Accept'
-  const run = () => (verb === 'Accept' ? change(`admin/gaps/${g.id}/accept`, {}) : remove(`admin/gaps/${g.id}`, {})).then(onChanged, setError)
+  const run = () => (verb === 'Accept' ? change(`admin/gaps/${g.id}/accept`, {}) : remove(`admin/gaps/${g.id}`, {}))
   const facts = [gapTimes(g, utc), g.accepted && 'accepted', g.tenant && g.tenant !== access.tenant && `tenant ${g.tenant}`, `gap ${g.id}`]
   return (
     <div class="gap">
@@ -46,10 +44,9 @@ function Row({ gap: g, access, utc, onChanged }: { gap: Listed; access: Access; 
       <p>Samples may be missing: {visible(g.text)}. <Prose text={g.advice ?? ''} /></p>
       {(g.names || g.matchers) && <Long text={`${g.names?.join(', ') ?? ''} ${g.matchers ?? ''}`} />}
       {!endsByItself(g) && (g.tenant ? g.tenant === access.tenant : access.wholeNode) && (
-        <button type="button" disabled={against(access) !== ''} aria-expanded={asking} onClick={() => setAsking(!asking)}>{verb}…</button>
+        <Action name={`${verb}…`} title={`${verb} the gap`} verb={`${verb} the gap`} danger refusal={against(access)} act={run} onDone={onChanged}
+          question={`${verb} the gap ${g.id}, ${gapTimes(g, utc)}? ${effects[verb]}`} />
       )}
-      {asking && <p>{effects[verb]} <button type="button" class="danger" onClick={() => void run()}>{verb} the gap</button></p>}
-      <Problem error={error} />
     </div>
   )
 }

@@ -6,7 +6,7 @@ import { Archive } from './archive'
 import { BackupLine } from './backup'
 import { Deletions } from './deletions'
 import { Folder, type DiskStatus } from './folder'
-import { about, count, formatNumber } from '../../shared/format'
+import { about, count, formatNumber, visible } from '../../shared/format'
 import { jobs, remarks } from './health'
 import { useData } from '../../shared/load'
 import { Card, Facts, Problem } from '../../shared/parts'
@@ -15,7 +15,7 @@ import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
 import { useState } from 'preact/hooks'
 
-export interface Partition { key: string; start: number; end: number; blocks: Block[]; samples: number; series: number; bytes: number; states: string[]; resolution: string }
+export interface Partition { key: string; tenant: number; start: number; end: number; blocks: Block[]; samples: number; series: number; bytes: number; states: string[]; resolution: string }
 
 // partitions groups generations by their window, which begins their names: tenant,
 // resolution, start and shard, in 30 hexadecimal digits.
@@ -24,7 +24,7 @@ export function partitions(blocks: Block[]): Partition[] {
   for (const b of blocks) {
     const key = b.id.slice(0, 30)
     let p = all.get(key)
-    if (!p) all.set(key, (p = { key, start: b.minTime, end: b.maxTime, blocks: [], samples: 0, series: 0, bytes: 0, states: [], resolution: b.resolution ?? 'raw' }))
+    if (!p) all.set(key, (p = { key, tenant: b.tenant, start: b.minTime, end: b.maxTime, blocks: [], samples: 0, series: 0, bytes: 0, states: [], resolution: b.resolution ?? 'raw' }))
     p.blocks.push(b)
     p.start = Math.min(p.start, b.minTime)
     p.end = Math.max(p.end, b.maxTime)
@@ -51,12 +51,14 @@ export function StoragePage() {
   )
 }
 
+const compacting = 'Compacting…'
+
 // Stored is what is on disk and in memory of all tenants.
 function Stored({ maySeal }: { maySeal: boolean }) {
   const [utc] = useUTC()
   const [done, setDone] = useState('')
   const [failed, setFailed] = useState<Error | undefined>()
-  const { data, error, again } = useData('blocks', (signal) => get<{ blocks: Block[] }>('status/tsdb/blocks', {}, signal), 10000)
+  const { data, error, again, old } = useData('blocks', (signal) => get<{ blocks: Block[]; tenants?: Record<number, string> }>('status/tsdb/blocks', {}, signal), 10000)
   const own = useData('metrics', metrics, 2000)
   const disk = useData('disk', (signal) => get<DiskStatus>('status/disk', {}, signal), 10000)
   const all = partitions(data?.blocks ?? [])
@@ -65,7 +67,7 @@ function Stored({ maySeal }: { maySeal: boolean }) {
   const [samples, bytes] = [ofSamples('samples'), sum((p) => p.bytes)]
   const most = Math.max(1, ...all.map((p) => p.bytes))
   const seal = async () => {
-    setDone('Compacting…')
+    setDone(compacting)
     setFailed(undefined)
     try {
       const { data } = await post<{ partitions: { numSamples: number }[] }>('admin/tsdb/seal', {})
@@ -100,17 +102,18 @@ function Stored({ maySeal }: { maySeal: boolean }) {
       <Folder disk={disk.data} error={disk.error} />
       <Archive utc={utc} />
       <Card title="Timeline"><Timeline all={all} head={(own.data?.get('varve_tsdb_head_samples') ?? 0) > 0 ? (own.data?.get('varve_tsdb_epoch_age_seconds') ?? 0) * 1000 : 0} utc={utc} /></Card>
-      <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" onClick={() => void seal()}>Compact now</button></span>}>
+      <Card title="Partitions" aside={maySeal && <span><span class="note">{done} </span><button type="button" disabled={old || done === compacting} onClick={() => void seal()}>Compact now</button></span>}>
         <Problem error={failed} />
         {all.length === 0 && <p class="empty">Nothing has been flushed yet: what arrived in the last minutes is in memory and in the WAL.</p>}
         {all.length > 0 && <div class="scroll" tabIndex={0} role="region" aria-label="Partitions">
           <table class="result stacked-rows">
-            <thead><tr><th>Begins</th><th>Ends</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes per sample</th><th class="timeline">Size</th></tr></thead>
+            <thead><tr><th>Begins</th><th>Ends</th><th>Tenant</th><th>State</th><th>Resolution</th><th class="number">Generations</th><th class="number">Series</th><th class="number">Samples</th><th class="number">Bytes</th><th class="number">Bytes per sample</th><th class="timeline">Size</th></tr></thead>
             <tbody>
               {all.map((p) => (
                 <tr key={p.key}>
                   <td class="when lead">{formatTime(p.start, utc)}</td>
                   <td class="when" data-label="Ends">{formatTime(p.end, utc)}</td>
+                  <td class="setting" data-label="Tenant">{visible(data?.tenants?.[p.tenant] ?? `number ${p.tenant}`)}</td>
                   <td>{p.states.map((s) => <em key={s} class={'state ' + s}>{stateName(s)}</em>)}</td>
                   <td>{p.resolution}</td>
                   <td class="number" data-label="Generations">{p.blocks.length}</td>
