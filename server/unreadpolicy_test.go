@@ -14,13 +14,17 @@ import (
 func TestThePolicyOfADayOfReadsActsAfterItsGrace(t *testing.T) {
 	folder := t.TempDir()
 	start := func(after time.Duration, policies *retention.Rules) *testNode {
-		return startFull(t, folder, func(c *config.Config, o *Options) {
+		n := startFull(t, folder, func(c *config.Config, o *Options) {
 			c.Web.EnableAdminAPI = true
 			c.Retention.Time = 365 * day
 			c.Retention.Policies = policies
 			clock := running()
 			o.Now = func() time.Time { return clock().Add(after) }
 		})
+		// Retention does not believe a clock that is days ahead of all samples.
+		n.write("/api/v1/write", writeRequest(t, "fresh", noon.Add(after-time.Minute), 1)).want(t, "a fresh sample", 204, "")
+		n.writeAges("fresh")
+		return n
 	}
 	usage := func(n *testNode) (report reads.Report) {
 		n.get("/api/v1/status/usage?since=1d").data(t, &report)
@@ -30,6 +34,7 @@ func TestThePolicyOfADayOfReadsActsAfterItsGrace(t *testing.T) {
 	n.writeAges("unread", 10, 1, 0)
 	n.writeAges("read", 10, 1, 0)
 	n.counts("read", 30)
+	usage(n) // A node stores the start of its record within a minute, or for a report.
 	n.get("/api/v1/status/tsdb/blocks").want(t, "the tenants of the partitions", 200, `"tenants":{"0":"anonymous"}`)
 	n.stop()
 
@@ -58,6 +63,7 @@ func TestThePolicyOfADayOfReadsActsAfterItsGrace(t *testing.T) {
 	n.stop()
 
 	start(50*time.Hour, policies).stop()
+	start(62*time.Hour, policies).stop()
 	n = start(75*time.Hour, policies)
 	n.get(retentionStatusPath).want(t, "after the grace", 200, `"grace":[]`)
 	n.counts("unread", 0)

@@ -18,9 +18,11 @@ import { charts } from './browser/charts.mjs'
 import { cluster, placements, shards } from './browser/cluster.mjs'
 import { compare } from './browser/compare.mjs'
 import { write } from './browser/data.mjs'
+import { dataPages } from './browser/datapages.mjs'
 import { deliveries } from './browser/deliveries.mjs'
 import { deltas } from './browser/deltas.mjs'
 import { demo } from './browser/demo.mjs'
+import { destroy } from './browser/destroy.mjs'
 import { documents } from './browser/documents.mjs'
 import { doors } from './browser/doors.mjs'
 import { editing } from './browser/editing.mjs'
@@ -37,9 +39,11 @@ import { links } from './browser/links.mjs'
 import { logins } from './browser/logins.mjs'
 import { manual } from './browser/manual.mjs'
 import { archive } from './browser/archive.mjs'
+import { notifications } from './browser/notifications.mjs'
 import { omitted } from './browser/omitted.mjs'
 import { allPages } from './browser/pages.mjs'
 import { panels } from './browser/panels.mjs'
+import { proxies } from './browser/proxies.mjs'
 import { queryPage } from './browser/query.mjs'
 import { queryLoad } from './browser/queryload.mjs'
 import { copies, regions } from './browser/regions.mjs'
@@ -55,7 +59,7 @@ import { teams } from './browser/teams.mjs'
 import { texts } from './browser/texts.mjs'
 import { topics } from './browser/topics.mjs'
 import { tutorial } from './browser/tutorial.mjs'
-import { unread } from './browser/unread.mjs'
+import { policy, unread } from './browser/unread.mjs'
 import { variables } from './browser/views.mjs'
 import { why } from './browser/why.mjs'
 
@@ -73,6 +77,7 @@ const parts = {
   cluster: withBinary(cluster), shards: withBinary(shards), placements: withBinary(placements), regions: withBinary(regions),
   copies: withBinary(copies), compare, slowMachine, topics, silencing, alerts, manual, deliveries, gaps, teams: withBinary(teams),
   logins: withBinary(logins),
+  destroy, dataPages, policy, notifications: withBinary(notifications), proxies: withBinary(proxies),
 }
 const wanted = process.argv.slice(4)
 for (const [name, part] of Object.entries(parts)) {

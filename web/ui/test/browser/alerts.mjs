@@ -73,8 +73,9 @@ async function silencing(s) {
   await fullDisk(page, 'a').getByText('silenced').waitFor()
   await inspect(s, 'alerts', 'alerts', '.alert b, .alert button, .alert input', (p) => fullDisk(p, 'b').getByRole('button', { name: 'Silence' }).click())
   await page.locator('.silences .alert', { hasText: 'on call: a larger disk is ordered' }).getByRole('button', { name: 'Expire' }).click()
+  await page.getByRole('button', { name: 'Expire silence' }).click()
   await eventually(silenced, [], 'what Alertmanager silences afterwards')
-  await page.locator('.silences').waitFor({ state: 'detached' })
+  await page.getByText('No silence is active').waitFor()
 
   await page.goto((await managed(''))[0].generatorURL)
   await eventually(async () => (await page.locator('.values td.number').allInnerTexts()).sort(), ['10 %', '5 %'], 'the link of a notification')

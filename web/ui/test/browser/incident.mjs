@@ -105,9 +105,10 @@ async function deletion(s, page) {
   const facts = await (await preview(page, 'depot_celsius')).locator('dd').allInnerTexts()
   s.check(facts[0] === '6' && facts[1] === '2,160' && /KiB$/.test(facts[2]), `the preview says ${facts}`)
   const deleted = page.waitForRequest(/delete_series/)
-  await page.getByRole('button', { name: /6 series permanently/ }).click()
+  await page.getByRole('button', { name: /^Delete samples of 6 series/ }).click()
+  await page.getByRole('button', { name: 'Delete permanently' }).click()
   s.check((await counted).postData() === (await deleted).postData(), 'the deletion has another range than its preview')
-  await page.getByRole('region', { name: 'Deletions' }).getByText('2,160 of 6 series').waitFor()
+  await page.getByRole('region', { name: 'Deletions' }).getByText('2,160', { exact: true }).waitFor()
   s.check((await (await preview(page, 'depot_celsius')).getByRole('button').count()) === 0, 'a deletion of nothing is offered')
 }
 

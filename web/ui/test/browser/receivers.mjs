@@ -1,10 +1,23 @@
-// Mocks of a mail server and of Slack, on loopback. Each collects the texts that it has taken.
+// Mocks of a mail server, Slack and PagerDuty, on loopback. Each collects the texts that it has taken.
+import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer as httpsServer } from 'node:https'
 import { createServer as tcpServer } from 'node:net'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { json } from 'node:stream/consumers'
 import { TLSSocket } from 'node:tls'
+
+// certify makes a certificate for 127.0.0.1, whose files are DAYS.key and DAYS.cert.
+export function certify(folder, days) {
+  const [key, cert] = ['key', 'cert'].map((kind) => join(folder, `${days}.${kind}`))
+  execFileSync('openssl', [
+    'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', String(days), '-subj', `/CN=${days} days`,
+    '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert,
+  ], { stdio: 'pipe' })
+  return { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8') }
+}
 
 export async function listen(server) {
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -18,6 +31,17 @@ export async function startSlack(certificate) {
     response.end('ok')
   })
   return { texts, ...(await listen(server)) }
+}
+
+export async function startPagerDuty(certificate) {
+  const events = []
+  const server = httpsServer(certificate, async (request, response) => {
+    const event = await json(request)
+    if (event.routing_key !== 'the-key') return response.writeHead(400).end('{"status":"invalid event"}')
+    events.push(`${event.event_action} ${event.payload.summary}`)
+    response.writeHead(202).end('{"status":"success"}')
+  })
+  return { texts: events, ...(await listen(server)) }
 }
 
 // startMail demands STARTTLS and then a login, as a provider's port 587 does. Without a user it demands neither.

@@ -67,7 +67,8 @@ async function storage(s) {
   // Deleting a series, after a look.
   await page.getByLabel('Series', { exact: true }).fill('go_gc_duration_seconds_count')
   await page.getByRole('button', { name: 'Preview deletion' }).click()
-  await page.getByRole('button', { name: /permanently/ }).click()
+  await page.getByRole('button', { name: /^Delete samples/ }).click()
+  await page.getByRole('button', { name: 'Delete permanently' }).click()
   await page.getByRole('region', { name: 'Deletions' }).getByText('done').first().waitFor()
 
   // What retention would remove: by the policies in force, by others, by a mistake.

@@ -1,13 +1,13 @@
 // From an empty folder, the real blackbox and Redis exporters and a host that is added later, to notifications
 // by mail and Slack. The files and the command are the manual's, with addresses on loopback.
-import { execFileSync, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { eachLook, press } from './looks.mjs'
-import { listen, startMail, startSlack } from './receivers.mjs'
+import { certify, listen, startMail, startSlack } from './receivers.mjs'
 import { eventually, freePort, withServer } from './server.mjs'
 
 const guide = (name) => readFileSync(new URL(`../../../../docs/metrics/${name}.md`, import.meta.url), 'utf8')
@@ -20,15 +20,6 @@ function example(text, addresses) {
     file = file.replaceAll(written, mock)
   }
   return file
-}
-
-function certify(folder, days) {
-  const [key, cert] = ['key', 'cert'].map((kind) => join(folder, `${days}.${kind}`))
-  execFileSync('openssl', [
-    'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-days', String(days), '-subj', `/CN=${days} days`,
-    '-addext', 'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert,
-  ], { stdio: 'pipe' })
-  return { key: readFileSync(key, 'utf8'), cert: readFileSync(cert, 'utf8') }
 }
 
 export async function secondWeek(s) {

@@ -38,7 +38,7 @@ const tasks = (s) => eachLook(s, async (page, look) => {
   const button = (name, within = page) => within.getByRole('button', { name, exact: true })
   const facts = async () => (await page.locator('.facts').innerText()).replace(/\s+/g, ' ')
   await s.go(page, 'alertmanager/')
-  await eventually(facts, 'Firing 4 Of these inhibited 1 Pending 0 Rules 1 Failing 0', 'the counts')
+  await eventually(facts, 'Firing 4 Of these inhibited 1 Pending 0 Rules 1 Failing rules 0 Failing receivers 0', 'the counts')
   await eventually(() => page.getByRole('region', { name: 'SiteDown' }).innerText(), /<b>south<\/b> is down.*The receiver on-call sends no notifications/s, 'a received alert')
   s.check((await page.getByRole('link', { name: 'Source' }).count()) === 1, 'a source that is no web address has a link')
 
@@ -50,7 +50,8 @@ const tasks = (s) => eachLook(s, async (page, look) => {
   await press(page, button('Create silence'))
   await page.locator('.silences').getByText('planned').waitFor()
   await press(page, button('Expire'))
-  await page.locator('.silences').waitFor({ state: 'detached' })
+  await press(page, button('Expire silence'))
+  await page.getByText('No silence is active').waitFor()
 
   await s.go(page, `alertmanager/#/silences/new?filter=${encodeURIComponent('{site="north"}')}`)
   await page.getByLabel('Reason').fill('a release')
@@ -64,7 +65,8 @@ const tasks = (s) => eachLook(s, async (page, look) => {
   await eventually(async () => (await silences(s)).map((a) => [a.id, Date.parse(a.endsAt) - Date.parse(before.endsAt)]), [[before.id, 86400e3]], 'the same silence, a day longer')
   await page.getByLabel('Longer by').waitFor({ state: 'detached' })
   await press(page, button('Expire'))
-  await page.locator('.silences').waitFor({ state: 'detached' })
+  await press(page, button('Expire silence'))
+  await page.getByText('No silence is active').waitFor()
 
   const expressions = () => new URLSearchParams(new URL(page.url()).hash.split('?')[1]).getAll('e0')
   const values = async () => (await page.locator('.legend b').allInnerTexts()).sort()

@@ -46,11 +46,11 @@ async function deletion(s) {
   await selector.fill('up')
   await asked
   await page.getByRole('status', { name: 'Working' }).waitFor({ state: 'detached' })
-  s.check((await page.getByRole('button', { name: /permanently/ }).count()) === 0, 'series can be deleted that nobody has looked at')
+  s.check((await page.getByRole('button', { name: /^Delete samples/ }).count()) === 0, 'series can be deleted that nobody has looked at')
   await page.getByRole('button', { name: 'Preview deletion' }).click()
-  await page.getByRole('button', { name: /permanently/ }).waitFor()
-  await page.getByLabel('Time zone').selectOption('utc')
-  await page.getByRole('button', { name: /permanently/ }).waitFor({ state: 'detached' })
+  await page.getByRole('button', { name: /^Delete samples/ }).waitFor()
+  await page.getByLabel('To', { exact: true }).fill('now-1h')
+  await page.getByRole('button', { name: /^Delete samples/ }).waitFor({ state: 'detached' })
   await page.context().close()
 }
 
