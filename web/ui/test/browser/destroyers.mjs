@@ -173,9 +173,9 @@ export const places = {
     left: (s) => existing(async (name) => (await alertNames(s)).some((rule) => rule.name === builtIn[name])),
   },
   'the changes of a built-in alert': {
-    source: 'alerting/saving.tsx', address: '#/alerts?search=HostClockSkew', names: 'HostClockSkew',
+    source: 'alerting/saving.tsx', address: '#/alerts?search=HostClockWrong', names: 'HostClockWrong',
     fill: (s) => each((name) => {
-      const alert = name === 'doomed' ? 'HostClockSkew' : 'TargetDown'
+      const alert = name === 'doomed' ? 'HostClockWrong' : 'TargetDown'
       return ask(s, 'POST', 'config/v1/rules/changed', { name: `builtin:${alert}`, rules: [{ alert, expr: `${name} > 5` }] })
     }),
     before: adjust,
