@@ -36,6 +36,7 @@ import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
 import { kubernetes } from './browser/kubernetes.mjs'
 import { links } from './browser/links.mjs'
+import { loading } from './browser/loading.mjs'
 import { logins } from './browser/logins.mjs'
 import { manual } from './browser/manual.mjs'
 import { archive } from './browser/archive.mjs'
@@ -58,6 +59,7 @@ import { state } from './browser/state.mjs'
 import { teams } from './browser/teams.mjs'
 import { texts } from './browser/texts.mjs'
 import { topics } from './browser/topics.mjs'
+import { truth } from './browser/truth.mjs'
 import { tutorial } from './browser/tutorial.mjs'
 import { policy, unread } from './browser/unread.mjs'
 import { variables } from './browser/views.mjs'
@@ -71,6 +73,7 @@ const parts = {
   speed, charts, keyboard, queryPage, state, rest, incident, sites, texts, explore,
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, boards, editing, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
+  loading, truth,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   queryLoad, applications, deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
