@@ -21,7 +21,7 @@ export function Age() {
   }, [])
   const old = standings().filter((s) => s.old)
   const resting = standings().filter((s) => s.again)
-  const since = oldest(old.length > 0 ? old : resting)
+  const since = oldest(old.length > 0 ? standings() : resting)
   if (old.length === 0 && Date.now() - since < currentMs) return null
   const age = since < Infinity && `${formatNumber(Math.round((Date.now() - since) / 1000), 'seconds', 2)} old, from ${formatTime(since - since % 1000, utc)}`
   const refresh = resting.length > 0 && <button type="button" onClick={() => resting.forEach((s) => s.again!())}>Load again</button>

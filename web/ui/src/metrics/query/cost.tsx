@@ -1,38 +1,32 @@
 // How far the queries of a panel are, and what they have cost.
 
-import { useEffect, useState } from 'preact/hooks'
-import { against, isRestricted, useAccess } from '../../shared/access'
+import { against, useAccess } from '../../shared/access'
 import type { Answer } from '../../graph/answers'
 import { get, remove, seriesMax, type ActiveQuery, type Stats } from '../../shared/api'
 import { series } from '../../shared/data'
 import { about, count, counted, percentage } from '../../shared/format'
+import { useLookup } from '../../shared/load'
+
+const progressMs = 500
+
+function progressText({ phase, samples = 0, seriesDone = 0, seriesTotal = 0 }: ActiveQuery): string {
+  if (phase === 'queued') return 'queued'
+  const total = Number(seriesTotal)
+  return counted(Number(samples), 'sample') + (total > 0 ? `, ${percentage(Number(seriesDone) / total)} of ${count(total)} series` : '')
+}
 
 // Progress looks for the query among those that run.
 export function Progress({ exprs }: { exprs: string[] }) {
-  const [text, setText] = useState('')
-  const [id, setId] = useState<string | null>(null)
   const { data: access } = useAccess()
-  useEffect(() => {
-    const control = new AbortController()
-    const timer = setInterval(async () => {
-      if (await isRestricted()) return
-      try {
-        const { data } = await get<{ queries: ActiveQuery[] }>('status/active_queries', {}, control.signal)
-        const mine = data.queries.find((q) => exprs.some((expr) => q.query.replaceAll(/\s/g, '') === expr.replaceAll(/\s/g, '')))
-        if (!mine) return
-        setId(String(mine.id))
-        const [done, total] = [Number(mine.seriesDone ?? 0), Number(mine.seriesTotal ?? 0)]
-        setText(mine.phase === 'queued' ? 'queued' : `${counted(Number(mine.samples ?? 0), 'sample')}${total > 0 ? `, ${percentage(done / total)} of ${count(total)} series` : ''}`)
-      } catch {
-        // The next turn tells.
-      }
-    }, 500)
-    return () => { control.abort(); clearInterval(timer) }
-  }, [exprs.join()])
+  const { data: mine } = useLookup(access && !access.restricted ? exprs.join() : undefined, async (signal) => {
+    await new Promise((done) => setTimeout(done, progressMs)) // Most queries end before that.
+    const { data } = await get<{ queries: ActiveQuery[] }>('status/active_queries', {}, signal)
+    return { data: data.queries.find((q) => exprs.some((expr) => q.query.replaceAll(/\s/g, '') === expr.replaceAll(/\s/g, ''))) }
+  }, 1)
   return (
     <span class="cost" role="status">
-      <span class="spinner" /> {text || 'running'}
-      {id !== null && access && against(access) === '' && <button type="button" class="link" onClick={() => void remove('status/active_queries', { id }).catch(() => undefined)}>cancel it on the server</button>}
+      <span class="spinner" /> {mine ? progressText(mine) : 'running'}
+      {mine && access && against(access) === '' && <button type="button" class="link" onClick={() => void remove('status/active_queries', { id: mine.id }).catch(() => undefined)}>cancel it on the server</button>}
     </span>
   )
 }
