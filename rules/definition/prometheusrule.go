@@ -25,8 +25,10 @@ const operatorKind = "PrometheusRule"
 // manifest collects the rule groups of a file with Kubernetes objects.
 type manifest struct {
 	groups   []*yaml.Node
-	names    map[string]bool // of the groups of earlier objects
-	others   []string        // the kinds that were skipped
+	names    map[string]bool     // of the groups of earlier objects
+	repeats  map[string]int      // how many numbers each name has got
+	taken    map[*yaml.Node]bool // the groups in the file that an object has
+	others   []string            // the kinds that were skipped
 	hasRules bool
 	warnings []string
 	ignored  error // the first repeated key that may hide rules
@@ -55,7 +57,7 @@ func readManifest(text []byte) (*manifest, error) {
 		case m == nil && !beginsManifest(document.Content[0]):
 			return nil, nil
 		case m == nil:
-			m = &manifest{names: map[string]bool{}}
+			m = &manifest{names: map[string]bool{}, repeats: map[string]int{}, taken: map[*yaml.Node]bool{}}
 		}
 		if err := m.addDocument(document.Content[0]); err != nil {
 			return nil, err
@@ -159,7 +161,8 @@ func nestedRules(node *yaml.Node) int {
 
 // addRules takes the groups of a PrometheusRule.
 func (m *manifest) addRules(object *yaml.Node) error {
-	name, spec := member(member(object, "metadata"), "name").Value, member(object, "spec")
+	metadata, spec := member(object, "metadata"), member(object, "spec")
+	name := member(metadata, "name").Value
 	groups := member(spec, "groups")
 	// The spec must be empty, or have the single key groups. Content holds keys and values in turn, so one key makes
 	// two entries.
@@ -169,25 +172,63 @@ func (m *manifest) addRules(object *yaml.Node) error {
 		return fmt.Errorf("line %d: the %s %q needs a spec with the list groups, and nothing else in it", object.Line, operatorKind, name)
 	}
 	m.hasRules = true
-	var added []string
+	// A name that one object repeats stays repeated, so that the parser refuses it.
+	newNames := map[string]string{}
 	for _, group := range groups.Content {
-		// The Operator drops this field too, since only Thanos knows it.
-		if i := keyIndex(group, "partial_response_strategy"); i >= 0 {
-			group.Content = slices.Delete(group.Content, i, i+2)
+		given := member(group, "name").Value
+		if _, again := newNames[given]; !again {
+			newNames[given] = m.freeName(member(metadata, "namespace").Value, name, given)
 		}
-		// Two objects may have groups of the same name, because the Operator writes a file for each object. Here all
-		// groups share one file, so a repeated name gets the object's name as a prefix.
-		groupName := member(group, "name")
-		for groupName.Value != "" && m.names[groupName.Value] {
-			groupName.Value = name + "/" + groupName.Value
-		}
-		added = append(added, groupName.Value)
-		m.groups = append(m.groups, group)
+		m.groups = append(m.groups, m.renamed(group, newNames[given]))
 	}
-	for _, groupName := range added {
-		m.names[groupName] = true
+	for _, taken := range newNames {
+		m.names[taken] = true
 	}
 	return nil
+}
+
+// freeName returns a name for a group that no earlier object has. Two objects may have groups of the same name, because
+// the Operator writes a file for each object. Here all groups share one file.
+func (m *manifest) freeName(namespace, object, group string) string {
+	if group == "" || !m.names[group] {
+		return group
+	}
+	name := object + "/" + group
+	if m.names[name] && namespace != "" {
+		name = namespace + "/" + name
+	}
+	free := name
+	// Only objects without a namespace, or with the same one, need a number.
+	for m.names[free] {
+		m.repeats[name]++
+		free = fmt.Sprintf("%s/%d", name, m.repeats[name]+1)
+	}
+	return free
+}
+
+// renamed returns a copy of a group with a name, since several objects may share the group through a YAML alias.
+func (m *manifest) renamed(group *yaml.Node, name string) *yaml.Node {
+	shared := resolved(group)
+	if shared.Kind != yaml.MappingNode {
+		return group // The parser explains the error.
+	}
+	// An anchor has further copies written as an alias, so a small file cannot grow into a huge one.
+	for _, value := range shared.Content {
+		if m.taken[shared] && len(value.Content) > 0 {
+			value.Anchor = "shared"
+		}
+	}
+	m.taken[shared] = true
+	own := &yaml.Node{Kind: yaml.MappingNode, Line: group.Line, Column: group.Column, Content: slices.Clone(shared.Content)}
+	// The Operator drops this field too, since only Thanos knows it.
+	if i := keyIndex(own, "partial_response_strategy"); i >= 0 {
+		own.Content = slices.Delete(own.Content, i, i+2)
+	}
+	if i := keyIndex(own, "name"); i >= 0 && name != member(own, "name").Value {
+		given := own.Content[i+1]
+		own.Content[i+1] = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: name, Line: given.Line, Column: given.Column}
+	}
+	return own
 }
 
 // checkKinds fails if the file has Kubernetes objects, but no PrometheusRule among them.

@@ -122,3 +122,56 @@ func TestAnIgnoredPartCanBeOnlyAWarning(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 }
+
+func TestGroupsOfOneNameTellTheirNamespace(t *testing.T) {
+	const groups = "[{name: g, partial_response_strategy: warn, rules: [{alert: A, expr: up}]}]"
+	object := func(namespace, groups string) string {
+		return fmt.Sprintf("- {kind: PrometheusRule, metadata: {name: o, namespace: %q}, spec: {groups: %s}}\n", namespace, groups)
+	}
+	in := func(namespaces ...string) (text string) {
+		for _, namespace := range namespaces {
+			text += object(namespace, groups)
+		}
+		return text
+	}
+	for text, want := range map[string]string{
+		in("a", "b", "c", "d"):      "g o/g c/o/g d/o/g",
+		in("", "", "", ""):          "g o/g o/g/2 o/g/3",
+		in("a", "a", "a", "a", "a"): "g o/g a/o/g a/o/g/2 a/o/g/3",
+		object("a", "&all "+groups) + object("b", "*all") + object("c", "*all"):          "g o/g c/o/g",
+		object("a", "[&one "+groups[1:]) + object("b", "[*one]") + object("c", "[*one]"): "g o/g c/o/g",
+	} {
+		f := Parser{}.File("f", []byte(text))
+		var names []string
+		for _, group := range f.Groups {
+			if len(group.Rules) == 1 {
+				names = append(names, group.Name)
+			}
+		}
+		if got := strings.Join(names, " "); got != want || len(f.Errors) > 0 {
+			t.Errorf("%s: %s %v, want %s", text, got, f.Errors, want)
+		}
+	}
+	if f := (Parser{}).File("f", []byte(in("", "")+object("", "[{name: g}, {name: g}]"))); len(f.Errors) == 0 {
+		t.Error("an object may repeat a name")
+	}
+}
+
+func TestManyObjectsOfOneNameTakeLinearWork(t *testing.T) {
+	for _, namespaces := range []int{1, 2000} {
+		allocations := func(objects int) float64 {
+			var text []byte
+			for i := range objects {
+				text = fmt.Appendf(text, "- {kind: PrometheusRule, metadata: {name: o, namespace: n%d}, spec: {groups: [{name: g}]}}\n", i%namespaces)
+			}
+			return testing.AllocsPerRun(1, func() {
+				if f := (Parser{}).File("f", text); len(f.Groups) != objects {
+					t.Fatal(len(f.Groups), f.Errors)
+				}
+			})
+		}
+		if few, many := allocations(200), allocations(2000); many > 12*few {
+			t.Errorf("%d namespaces: %.0f allocations for 200 objects, and %.0f for 2,000", namespaces, few, many)
+		}
+	}
+}
