@@ -33,7 +33,7 @@ type Active struct {
 	// Request is what was asked.
 	Request Request
 	Since   time.Time
-	// Running is false while the query waits for a slot.
+	// Running is false while the query waits for a slot, a turn or memory.
 	Running bool
 	Work    Work
 }
@@ -157,6 +157,14 @@ func (q *running) reference(s *stats.Statistics) {
 
 // work sums up what was done so far.
 func (q *running) work() Work {
+	w := q.workWithWaits()
+	_, waited := q.budget.ticket.Load().waits()
+	w.Busy = max(w.Busy-waited, 0)
+	return w
+}
+
+// workWithWaits is work, in which the waits for a turn or for memory count as busy.
+func (q *running) workWithWaits() Work {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	w := q.done
@@ -186,7 +194,8 @@ func (e *Engine) Active() []Active {
 		q.mu.Lock()
 		admitted := q.admitted
 		q.mu.Unlock()
-		list[i] = Active{ID: q.id, Request: q.request, Since: q.since, Running: admitted, Work: q.work()}
+		waits, _ := q.budget.ticket.Load().waits()
+		list[i] = Active{ID: q.id, Request: q.request, Since: q.since, Running: admitted && !waits, Work: q.work()}
 	}
 	return list
 }
@@ -216,6 +225,7 @@ func (e *Engine) account(ctx context.Context, q *running, err error) error {
 		err = ErrKilled
 	}
 	took, work := time.Since(q.since), q.work()
+	e.refusals.note(err)
 	e.metrics.ended(q.request, work, took, err)
 	if e.options.LedgerMax < 0 {
 		return err

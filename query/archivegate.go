@@ -30,8 +30,8 @@ type archiveGate struct {
 
 // newArchiveGate returns the gate behind g. It takes as many requests as g does.
 func newArchiveGate(g *gate, streams bool) *archiveGate {
-	a := &archiveGate{requestsMax: int64(cap(g.slots)) + g.waitersMax, weightMax: 1, streams: streams}
-	slots := cap(g.slots)
+	a := &archiveGate{requestsMax: int64(g.outsideMax()), weightMax: 1, streams: streams}
+	slots := g.slots
 	if !streams {
 		slots = min(slots, ArchiveSlots)
 		a.weightMax = max(slots-1, 1) // A query of a few days fits beside the largest one.
@@ -63,7 +63,7 @@ func (g *archiveGate) waiting() int64 { return max(g.requests.Load()-g.inside.Lo
 // admission is the context of a request that has passed a gate.
 type admission struct {
 	context.Context
-	gate    *gate
+	ticket  ticket
 	budget  *Budget
 	metrics *metrics
 
@@ -99,7 +99,7 @@ func WithAdmission(ctx, admitted context.Context) context.Context {
 
 // leave gives back the slots that the request has. Its context must have ended.
 func (a *admission) leave() {
-	a.left.Do(a.gate.leave)
+	a.left.Do(a.ticket.leave)
 	if a.moved == nil {
 		return
 	}
@@ -145,20 +145,20 @@ func EnterArchive(ctx context.Context, read ArchiveRead) error {
 }
 
 func (a *admission) move(ctx context.Context, read ArchiveRead) error {
-	a.gate.leave()
+	a.ticket.leave()
 	yield.Slots(a)
 	a.budget.Settle()
 	a.atEnd = append(a.atEnd, read.Begin())
 	deadline, _ := a.Deadline() // The context of an export has none.
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	leave, err := a.gate.archive.enter(ctx, read.Slots)
+	leave, err := a.ticket.gate.archive.enter(ctx, read.Slots)
 	if err != nil {
 		a.metrics.reject(err)
 		return err
 	}
 	a.atEnd = append(a.atEnd, leave)
-	if !a.gate.archive.streams { // A client that does not read must not keep the turn.
+	if !a.ticket.gate.archive.streams { // A client that does not read must not keep the turn.
 		a.budget.memory.Slow()
 	}
 	return nil

@@ -23,6 +23,7 @@ type Budget struct {
 	series    atomic.Int64
 	memory    *memory.Account                // of the request; nil bounds nothing
 	reading   atomic.Pointer[selectorBudget] // that charged last
+	ticket    atomic.Pointer[ticket]         // nil until the request is admitted
 	streams   bool                           // see Streaming
 	kept      bool                           // see Keep
 	lists     bool                           // see OnlyLists
@@ -159,6 +160,7 @@ type selectorBudget struct {
 	whole    *Budget
 	matchers []*labels.Matcher
 	charged  atomic.Int64
+	work     int64 // of each series; with 0 the selector waits for no turn
 }
 
 // ChargeBytes implements series.Budget.
@@ -174,7 +176,15 @@ func (s *selectorBudget) ChargeSeries(n int) error {
 	if err := s.within(s.charged.Add(int64(n))); err != nil {
 		return err
 	}
+	if err := s.addWork(n); err != nil {
+		return err
+	}
 	return s.whole.holdSeries(n)
+}
+
+// addWork counts the work of n series before their memory, so that a query which waits for its turn holds little.
+func (s *selectorBudget) addWork(n int) error {
+	return s.whole.ticket.Load().addWork(int64(n) * s.work)
 }
 
 // Hold charges n bytes that the selector keeps in memory until the request ends.

@@ -19,6 +19,22 @@ import (
 	"github.com/varve-db/varve/series"
 )
 
+// columnarInTurn is columnar, and starts it again if its shards were stopped for want of a turn. Each new start needs
+// far more work than the last one, so there are few.
+func (e *Engine) columnarInTurn(ctx context.Context, from Columnar, r Request, query promql.Query, budget *Budget) (*Result, error) {
+	for {
+		result, err := e.columnar(ctx, from, r, query, budget)
+		if !errors.Is(err, errNoTurn) {
+			return result, err
+		}
+		budget.reset()
+		query.Stats().Samples.TotalSamples = 0
+		if err := budget.ticket.Load().awaitRestart(); err != nil {
+			return nil, err
+		}
+	}
+}
+
 // columnar evaluates the statement of query, which Prometheus's engine has parsed
 // and prepared, on the columnar executor. It returns exec.ErrUnclaimed if that
 // leaves it to the engine.
@@ -178,8 +194,8 @@ func (v *evaluation) unwatched() *exec.Query {
 		SamplesMax:      int64(max(e.options.SamplesMax, 0)),
 		Memory:          budget.memory,
 		Extra:           e.slots,
-		Charge: func(ctx context.Context, vs *parser.VectorSelector) context.Context {
-			return series.WithBudget(ctx, &selectorBudget{whole: budget, matchers: vs.LabelMatchers})
+		Charge: func(ctx context.Context, vs *parser.VectorSelector, mint, maxt int64) context.Context {
+			return series.WithBudget(ctx, &selectorBudget{whole: budget, matchers: vs.LabelMatchers, work: workPerSeries(mint, maxt)})
 		},
 	}
 	q.Windows.KeepEstimates = r.keepsEstimates

@@ -21,7 +21,8 @@
 // and series, whose Budget counts what the storage reads. The storage is behind the interfaces in source.go, and
 // server/local implements them for tsdb.
 // Concurrency: an Engine's methods may be called together. A Result belongs to one goroutine.
-// Invariant: a running query takes one place of the limit on concurrent queries, or places of the limit for archived
-// days (archivegate.go). It gives them back before its result is written, so a slow client blocks no other query.
-// Read engine.go first, then columnar.go, gate.go and budget.go. push.go has what shards evaluate.
+// Invariant: a running query takes one slot, or places of the limit for archived days (archivegate.go). It has no slot
+// while it waits for its turn or for memory, and none while its result is written, so a slow client blocks no other query.
+// Lock order: a gate's lock is taken last, and the lock of internal/memory is never held with it.
+// Read engine.go first, then columnar.go, gate.go, ticket.go and budget.go. push.go has what shards evaluate.
 package query

@@ -40,6 +40,7 @@ type Engine struct {
 	results *results // nil if none are kept
 	expressions
 	features features.Collector
+	refusals refusals
 }
 
 // New returns an engine.
@@ -47,14 +48,14 @@ func New(options Options) *Engine {
 	o := options.withDefaults()
 	e := &Engine{options: o, parser: o.parser(), features: features.NewRegistry(), slots: exec.NewSlots(0)}
 	e.expressions = expressions{most: o.ParsedMax, bytesMax: o.ParsedBytesMax}
-	e.gate = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
-	e.streams = newGate(max(o.ConcurrentMax/2, 1), max(o.QueueMax, 0), o.QueueWait)
-	e.pushed = newGate(max(o.ConcurrentMax, 1), max(o.QueueMax, 0), o.QueueWait)
-	e.gate.archive, e.streams.archive = newArchiveGate(e.gate, false), newArchiveGate(e.streams, true)
-	e.metrics = newMetrics(o.Registerer, e.gate, max(o.ConcurrentMax, 1))
 	if e.memory = o.MemoryUse; e.memory == nil {
 		e.memory = o.Memory.Use("queries")
 	}
+	e.gate = o.newGate(o.ConcurrentMax, e.memory)
+	e.streams = o.newGate(o.ConcurrentMax/2, e.memory)
+	e.pushed = o.newGate(o.ConcurrentMax, e.memory)
+	e.gate.archive, e.streams.archive = newArchiveGate(e.gate, false), newArchiveGate(e.streams, true)
+	e.metrics = newMetrics(o.Registerer, e.gate)
 	e.ledger = ledger.New(e.parser, ledger.Options{EntriesMax: o.LedgerMax})
 	if o.CacheBytes > 0 {
 		e.results = newResults(o.CacheBytes, max(o.CacheCostMin, 0), o.Registerer)
@@ -278,7 +279,7 @@ func (e *Engine) execute(ctx context.Context, from storage.Queryable, r Request,
 	columns, ok := from.(Columnar)
 	if ok && !e.options.ReferenceOnly && !r.Reference {
 		r.running.on(executorColumnar)
-		result, err := e.columnar(ctx, columns, r, query, budget)
+		result, err := e.columnarInTurn(ctx, columns, r, query, budget)
 		if !errors.Is(err, exec.ErrUnclaimed) {
 			if _, known := query.(*repeated); err == nil && !known && !r.admitted {
 				e.expressions.put(r.Query, query.Statement().(*parser.EvalStmt).Expr)
@@ -365,6 +366,7 @@ func (e *Engine) admitWork(ctx context.Context, g *gate, timeout time.Duration) 
 	budget := e.budget(ctx)
 	ctx, leave, err := e.admit(ctx, g, timeout, budget)
 	if err != nil {
+		e.refusals.note(err)
 		budget.memory.Close()
 		return nil, nil, nil, err
 	}
@@ -387,14 +389,15 @@ func (e *Engine) Timeout(asked time.Duration) time.Duration {
 func (e *Engine) admit(ctx context.Context, g *gate, timeout time.Duration, budget *Budget) (context.Context, func(), error) {
 	ctx, cancel := context.WithTimeout(series.WithBudget(ctx, budget), e.Timeout(timeout))
 	began := time.Now()
-	err := g.enter(ctx)
+	admitted := &admission{Context: ctx, budget: budget, metrics: e.metrics}
+	err := admitted.ticket.enter(ctx, g, budget.memory)
 	e.metrics.queued(time.Since(began), err)
 	if err != nil {
 		cancel()
 		return nil, nil, err
 	}
 	budget.memory.Until(ctx.Done())
-	admitted := &admission{Context: ctx, gate: g, budget: budget, metrics: e.metrics}
+	budget.ticket.Store(&admitted.ticket)
 	return admitted, func() { cancel(); admitted.leave() }, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/prometheus/prometheus/promql"
 
@@ -12,6 +13,23 @@ import (
 
 // ErrQueueFull means that as many queries as may wait are waiting already.
 var ErrQueueFull = errors.New("too many queries: the queue is full, try again later")
+
+// wideError is ErrQueueFull for a wide query that has got no turn.
+type wideError struct {
+	waited time.Duration // 0 if it was not allowed to wait
+}
+
+func (e wideError) Error() string {
+	if e.waited == 0 {
+		return "too many wide queries: their queue is full (query.max-queue), try again later"
+	}
+	return fmt.Sprintf("other wide queries were ahead of this one for %s (twice query.queue-wait), try again later", e.waited)
+}
+
+func (wideError) Unwrap() error { return ErrQueueFull }
+
+// errNoTurn ends an evaluation over shards that has turned out wide. It starts again when it has a turn.
+var errNoTurn = errors.New("the query is wide, and has no turn")
 
 // InvalidError is a query that cannot be run as it is written.
 type InvalidError struct{ Err error }

@@ -207,5 +207,8 @@ func (b *alternativeBudget) ChargeSeries(n int) error {
 	if err := b.within(b.listed.Add(int64(n))); err != nil {
 		return err
 	}
+	if err := b.addWork(n); err != nil {
+		return err
+	}
 	return b.Hold(int64(n) * seriesBytes)
 }

@@ -1,67 +1,241 @@
 package query
 
 import (
-	"context"
-	"sync/atomic"
+	"slices"
+	"sync"
 	"time"
-
-	"github.com/prometheus/prometheus/promql"
-
-	"github.com/varve-db/varve/internal/sleep"
 )
 
-// phaseQueue is where a query is that has not got a slot yet.
-const phaseQueue = "query queue"
+// A gate decides which requests compute (ADR 0194).
+//
+//  1. A request takes a slot, in the order of arrival. Its work is not known yet.
+//  2. Storage tells how many series a selector has, before it reads them. A query with much work is wide, and also needs
+//     a turn. There are about as many turns as cores, so small queries find a free slot and an idle core.
+//  3. A request gives back its slot while it waits for a turn, for memory or for another query. It is then outside.
+//  4. A free turn goes to the waiter that is due first. A waiter with more work is due later, by some seconds at most.
+//  5. A waiter passes the holders that have far more work, with an extra turn. It takes no regular turn from the
+//     waiter that is due first, so none starves.
 
-// gate lets a fixed number of queries run and a fixed number wait, in order of
-// arrival, for a bounded time.
+// passFactor is how many times the work of a waiter a holder must have to be passed.
+const passFactor = 4
+
+// turnLong is after which time anybody may pass a holder. Its work was underestimated, or it waits for a disk or a shard.
+const turnLong = 5 * time.Second
+
+// gateLimits are the bounds of a gate.
+type gateLimits struct {
+	slots int
+	turns int // regular ones; with 0, wide queries need none
+	// arrivalsMax requests wait for their first slot, each for at most wait.
+	arrivalsMax int
+	wait        time.Duration
+	// outsideBytesMax is the memory that requests may hold outside. Each further one keeps an arrival from its slot.
+	outsideBytesMax int64
+}
+
+// outsideMax is how many requests may be outside.
+func (l gateLimits) outsideMax() int { return l.slots + l.arrivalsMax }
+
+// holdersMax is beside how many holders no waiter passes. The other slots are left to small queries.
+func (l gateLimits) holdersMax() int { return l.slots - max(l.slots/10, 1) }
+
+// gate has the slots and turns of an engine. Requests use it through their ticket.
 type gate struct {
-	slots      chan struct{}
-	waiting    atomic.Int64
-	waitersMax int64
-	wait       time.Duration
-	archive    *archiveGate // takes over the requests that read archived days
+	gateLimits
+	archive *archiveGate // takes over the requests that read archived days
+
+	mu           sync.Mutex
+	queue        []*ticket // by due
+	holders      []*ticket // of turns
+	regular      int       // holders that have passed nobody
+	running      int       // tickets with a slot
+	arrivals     int       // in the queue, for their first slot
+	outside      int
+	outsideBytes int64
+	excess       int // tickets outside beyond the bounds
 }
 
-func newGate(running, waiters int, wait time.Duration) *gate {
-	return &gate{slots: make(chan struct{}, running), waitersMax: int64(waiters), wait: wait}
+// turnKind is the turn that a ticket has.
+type turnKind int
+
+const (
+	noTurn turnKind = iota
+	regularTurn
+	extraTurn
+)
+
+// gateLoad is how many requests have a slot, and how many wait.
+type gateLoad struct{ running, waiting int }
+
+func (g *gate) load() gateLoad {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return gateLoad{running: g.running, waiting: g.arrivals + g.outside}
 }
 
-// enter waits for a slot. Whoever entered calls leave once.
-func (g *gate) enter(ctx context.Context) error {
-	if ctx.Err() != nil {
-		return atPhase(ctx.Err(), phaseQueue)
+func (g *gate) admitsLocked() bool { return g.running+g.excess < g.slots }
+
+func (g *gate) enqueueLocked(t *ticket) {
+	t.ready = make(chan struct{})
+	t.due = t.arrived.Add(delayFor(t.weight))
+	at, _ := slices.BinarySearchFunc(g.queue, t, func(other, t *ticket) int {
+		if other.due.After(t.due) {
+			return 1
+		}
+		return -1
+	})
+	g.queue = slices.Insert(g.queue, at, t)
+	if !t.admitted {
+		g.arrivals++
 	}
-	select {
-	case g.slots <- struct{}{}:
-		return nil
+}
+
+// dequeueLocked wakes the goroutines of t, if it is in the queue.
+func (g *gate) dequeueLocked(t *ticket) {
+	if t.ready == nil {
+		return
+	}
+	at := slices.Index(g.queue, t)
+	g.queue = slices.Delete(g.queue, at, at+1)
+	if !t.admitted {
+		g.arrivals--
+	}
+	close(t.ready)
+	t.ready = nil
+}
+
+// dispatchLocked lets through all waiters that can run. It follows each change that frees a slot or a turn.
+func (g *gate) dispatchLocked() {
+	for i := 0; i < len(g.queue) && g.running < g.slots; {
+		t := g.queue[i]
+		turn, fits := g.turnForLocked(t)
+		if !fits {
+			i++
+			continue
+		}
+		g.dequeueLocked(t)
+		if turn != noTurn {
+			g.giveTurnLocked(t, turn)
+		}
+		if t.excess {
+			i = 0 // Its return makes room for an arrival.
+		}
+		g.giveSlotLocked(t)
+	}
+}
+
+// turnForLocked reports whether t may take a free slot, and which turn it takes with it.
+func (g *gate) turnForLocked(t *ticket) (_ turnKind, fits bool) {
+	switch {
+	case !t.admitted:
+		return noTurn, g.admitsLocked()
+	case t.weight == 0 || t.turn != noTurn:
+		return noTurn, true
+	case g.regular < g.turns:
+		return regularTurn, true
+	}
+	// The holders may wait for the memory that this one has, so it must not wait for them.
+	return extraTurn, t.memory.HasTurn() || g.passesLocked(t)
+}
+
+// passesLocked reports whether a turn would be free without the holders that t may pass.
+func (g *gate) passesLocked(t *ticket) bool {
+	if len(g.holders) >= g.holdersMax() {
+		return false
+	}
+	peers := 0
+	for _, holder := range g.holders {
+		if !holder.long && holder.weight/passFactor < t.weight {
+			peers++
+		}
+	}
+	return peers < g.turns
+}
+
+func (g *gate) giveSlotLocked(t *ticket) {
+	g.comeInLocked(t)
+	t.admitted = true
+	t.hasSlot = true
+	g.running++
+}
+
+func (g *gate) takeSlotLocked(t *ticket) {
+	if t.hasSlot {
+		t.hasSlot = false
+		g.running--
+	}
+}
+
+func (g *gate) giveTurnLocked(t *ticket, turn turnKind) {
+	t.turn = turn
+	g.holders = append(g.holders, t)
+	if turn == regularTurn {
+		g.regular++
+	}
+	if t.lasting == nil {
+		t.lasting = time.AfterFunc(turnLong, func() { g.markLong(t) })
+	} else {
+		t.lasting.Reset(turnLong)
+	}
+}
+
+func (g *gate) markLong(t *ticket) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case t.turn == noTurn: // It has ended meanwhile.
+	case t.outside: // It waits for memory, and so would those that pass it.
+		t.lasting.Reset(turnLong)
 	default:
-	}
-	if g.waiting.Add(1) > g.waitersMax {
-		g.waiting.Add(-1)
-		return ErrQueueFull
-	}
-	defer g.waiting.Add(-1)
-	timer := time.NewTimer(g.wait)
-	defer timer.Stop()
-	select {
-	case g.slots <- struct{}{}:
-		return nil
-	case <-timer.C:
-		return promql.ErrQueryTimeout(phaseQueue)
-	case <-ctx.Done():
-		return atPhase(ctx.Err(), phaseQueue)
+		t.long = true
+		g.dispatchLocked()
 	}
 }
 
-// resume waits for a slot again after leave. Work that has begun is not refused.
-func (g *gate) resume(ctx context.Context) error {
-	if !sleep.Lock(ctx, g.slots) {
-		return ctx.Err()
+func (g *gate) takeTurnLocked(t *ticket) {
+	if t.turn == noTurn {
+		return
 	}
-	return nil
+	if t.turn == regularTurn {
+		g.regular--
+	}
+	at := slices.Index(g.holders, t)
+	g.holders = slices.Delete(g.holders, at, at+1)
+	t.lasting.Stop()
+	t.turn = noTurn
+	t.long = false
 }
 
-func (g *gate) leave() { <-g.slots }
+// stepOutLocked takes the slot of a request that is going to wait while it holds so many bytes.
+func (g *gate) stepOutLocked(t *ticket, bytes int64) {
+	if !t.hasSlot {
+		return
+	}
+	g.takeSlotLocked(t)
+	t.outside = true
+	t.outsideSince = time.Now()
+	// A request that holds nothing stays harmless when others have used up the bytes.
+	t.excess = g.outside >= g.outsideMax() || bytes > g.outsideBytesMax-g.outsideBytes
+	g.outside++
+	if t.excess {
+		g.excess++
+		return
+	}
+	t.outsideBytes = bytes
+	g.outsideBytes += bytes
+}
 
-func (g *gate) running() int { return len(g.slots) }
+func (g *gate) comeInLocked(t *ticket) {
+	if !t.outside {
+		return
+	}
+	t.waited += time.Since(t.outsideSince)
+	g.outside--
+	g.outsideBytes -= t.outsideBytes
+	if t.excess {
+		g.excess--
+	}
+	t.outside = false
+	t.outsideBytes = 0
+	t.excess = false
+}

@@ -87,6 +87,9 @@ func (g *Group) Evaluate(ctx context.Context, part Request, use func(parser.Valu
 	if whole.bytesMax > 0 {
 		budget.bytesMax = max(whole.bytesMax-whole.Bytes(), 1)
 	}
+	// Each query waits for a turn by its own work.
+	budget.ticket.Store(whole.ticket.Load())
+	defer whole.ticket.Load().forgetWork()
 	r := g.running.request
 	r.Query = part.Query
 	r.Start = part.Start
@@ -102,7 +105,7 @@ func (g *Group) Evaluate(ctx context.Context, part Request, use func(parser.Valu
 	}
 	defer query.Close()
 	result, err := e.execute(series.WithBudget(ctx, budget), g.from, r, query, budget)
-	g.running.include(r.running.work())
+	g.running.include(r.running.workWithWaits())
 	if limit, ok := errors.AsType[*LimitError](err); ok && limit.Limit == limitBytes {
 		limit.Max = whole.bytesMax
 	}

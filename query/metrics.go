@@ -24,12 +24,12 @@ type metrics struct {
 	killed       prometheus.Counter
 }
 
-func newMetrics(registerer prometheus.Registerer, g *gate, slots int) *metrics {
+func newMetrics(registerer prometheus.Registerer, g *gate) *metrics {
 	with := metric.In(registerer, "")
 	m := &metrics{
 		queueSeconds: with.Histogram("varve_query_queue_seconds",
 			"How long queries waited for a slot.", []float64{0.001, 0.01, 0.1, 1, 10, 60}),
-		rejected:    with.CounterVec("varve_query_rejected_total", "Queries that got no slot, by reason.", "reason"),
+		rejected:    with.CounterVec("varve_query_rejected_total", "Queries that got no slot or no turn, by reason.", "reason"),
 		samples:     with.Counter("varve_query_samples_total", "Samples that queries loaded, a window's once per step."),
 		samplesRead: with.Counter("varve_query_samples_read_total", "Samples that queries read, each once per selector."),
 		series:      with.Counter("varve_query_series_total", "Series that queries' selectors read."),
@@ -42,11 +42,14 @@ func newMetrics(registerer prometheus.Registerer, g *gate, slots int) *metrics {
 			[]float64{0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100}, "kind"),
 		killed: with.Counter("varve_query_killed_total", "Queries that an operator ended."),
 	}
-	with.GaugeFunc("varve_query_active", "Queries that hold a slot.", func() float64 { return float64(g.running()) })
-	with.GaugeFunc("prometheus_engine_queries",
-		"Queries that hold a slot or wait for one.", func() float64 { return float64(g.running()) + float64(g.waiting.Load()) })
-	with.GaugeFunc("prometheus_engine_queries_concurrent_max", "Queries that may run at once.", func() float64 { return float64(slots) })
-	with.GaugeFunc("varve_query_queue_length", "Queries that wait for a slot.", func() float64 { return float64(g.waiting.Load()) })
+	with.GaugeFunc("varve_query_active", "Queries that hold a slot.", func() float64 { return float64(g.load().running) })
+	with.GaugeFunc("prometheus_engine_queries", "Queries that hold a slot or wait for one.", func() float64 {
+		load := g.load()
+		return float64(load.running + load.waiting)
+	})
+	with.GaugeFunc("prometheus_engine_queries_concurrent_max", "Queries that may run at once.", func() float64 { return float64(g.slots) })
+	with.GaugeFunc("varve_query_queue_length",
+		"Queries that wait for a slot, a turn, memory or an equal query.", func() float64 { return float64(g.load().waiting) })
 	with.GaugeFunc("varve_query_archive_active",
 		"Queries that hold slots for archived days.", func() float64 { return float64(g.archive.inside.Load()) })
 	with.GaugeFunc("varve_query_archive_queue_length",
@@ -64,6 +67,8 @@ func (m *metrics) reject(err error) {
 	var canceled promql.ErrQueryCanceled
 	switch {
 	case err == nil:
+	case isWideRefusal(err):
+		m.rejected.WithLabelValues("no_turn").Inc()
 	case errors.Is(err, ErrQueueFull):
 		m.rejected.WithLabelValues("queue_full").Inc()
 	case errors.As(err, &canceled):
@@ -81,6 +86,9 @@ func (m *metrics) ran(samples *stats.QuerySamples, budget *Budget, err error) {
 	var limit *LimitError
 	var tooMany promql.ErrTooManySamples
 	switch {
+	case err == nil:
+	case isWideRefusal(err):
+		m.reject(err)
 	case errors.As(err, &limit) && limit.Limit == limitSeries:
 		m.limits.WithLabelValues("series").Inc()
 	case errors.As(err, &limit):

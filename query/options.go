@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -32,6 +33,9 @@ type Options struct {
 	ConcurrentMax int
 	QueueMax      int
 	QueueWait     time.Duration
+	// TurnsMax wide queries run together, beside those that pass them; default: the number of cores, at least two.
+	// It is at most three quarters of ConcurrentMax. Below zero, wide queries need no turn.
+	TurnsMax int
 
 	// SamplesMax is how many samples a query may hold in memory; default 50 million.
 	SamplesMax int
@@ -94,6 +98,7 @@ func (o Options) withDefaults() Options {
 	o.ConcurrentMax = cmp.Or(o.ConcurrentMax, 20)
 	o.QueueMax = cmp.Or(o.QueueMax, 500)
 	o.QueueWait = cmp.Or(o.QueueWait, 30*time.Second)
+	o.TurnsMax = cmp.Or(o.TurnsMax, max(runtime.GOMAXPROCS(0), 2))
 	o.SamplesMax = cmp.Or(o.SamplesMax, 50_000_000)
 	o.PointsMax = cmp.Or(o.PointsMax, 11_000)
 	o.SeriesMax = cmp.Or(o.SeriesMax, 5_000_000)
@@ -108,6 +113,17 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o
+}
+
+// outsideShare is the part of the requests' memory that those may hold which wait without a slot.
+const outsideShare = 4
+
+// newGate returns a gate with so many slots, at least one, for requests that charge use.
+func (o Options) newGate(slots int, use *memory.Use) *gate {
+	return &gate{gateLimits: gateLimits{
+		slots: max(slots, 1), turns: min(max(o.TurnsMax, 0), max(slots*3/4, 1)),
+		arrivalsMax: max(o.QueueMax, 0), wait: o.QueueWait, outsideBytesMax: use.Limit() / outsideShare,
+	}}
 }
 
 func (o Options) parser() parser.Parser {

@@ -130,6 +130,12 @@ func (p *pusher) Push(ctx context.Context, n *plan.Node, part exec.Part) (exec.R
 		streams: make([]stream, len(evaluators)), shards: make([]ShardWork, len(evaluators)), mean: mean,
 	}
 	started.budget.whole.reading.Store(started.budget)
+	if t := p.evaluation.budget.ticket.Load(); t != nil {
+		t.pushes.Store(true)
+	}
+	if !p.evaluation.request.admitted { // A query of a Group shares its memory, so it cannot start again.
+		started.budget.work = workPerSeries(mint, maxt)
+	}
 	ctx, started.cancel = context.WithCancelCause(ctx)
 	started.cause = func() error {
 		cause := context.Cause(ctx)
@@ -176,10 +182,11 @@ type push struct {
 
 // stream is the reply of one evaluator.
 type stream struct {
-	frames chan []byte
-	err    error // set before frames is closed
-	used   usage // charged so far
-	held   int64 // bytes of the frame that the executor reads
+	frames  chan []byte
+	err     error // set before frames is closed
+	used    usage // charged so far
+	weighed int64 // series that count as work
+	held    int64 // bytes of the frame that the executor reads
 }
 
 func (p *push) run(ctx context.Context, k int, evaluator Evaluator, request []byte) {
@@ -224,6 +231,14 @@ func (p *push) charge(s *stream, frame []byte) (rest []byte, err error) {
 	overBytes := b.whole.chargeBytes(s.used.bytes-before.bytes, b.matchers)
 	if err := b.within(b.charged.Add(s.used.selected - before.selected)); err != nil {
 		return nil, fmt.Errorf("expanding series: %w", err)
+	}
+	// A frame without rows comes from a part that takes long, or waits for its turn. A quicker part needs no turn here.
+	if len(rest) == 0 && overBytes == nil {
+		more := s.used.series - s.weighed
+		s.weighed = s.used.series
+		if !b.whole.ticket.Load().tryWork(more * b.work) {
+			return nil, errNoTurn
+		}
 	}
 	return rest, overBytes
 }

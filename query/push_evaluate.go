@@ -102,17 +102,18 @@ func (e *Engine) Evaluate(ctx context.Context, from exec.Querier, request []byte
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if err := e.pushed.enter(ctx); err != nil {
-		return err
-	}
-	s := &serving{gate: e.pushed, send: send, budget: NewBudget(r.BytesMax, r.SeriesMax)}
+	s := &serving{ticket: ticket{part: true}, send: send, budget: NewBudget(r.BytesMax, r.SeriesMax)}
 	s.watched = &watched{Querier: from, ordered: r.Ordered}
-	defer s.leave()
 	s.budget.memory = e.memory.Open(ctx.Done())
 	defer s.budget.memory.Close()
+	if err := s.ticket.enter(ctx, e.pushed, s.budget.memory); err != nil {
+		return err
+	}
+	defer s.ticket.leave()
+	s.budget.ticket.Store(&s.ticket)
 	defer s.reportUntil()()
 
-	err = s.query(e, r).Serve(series.WithBudget(ctx, s.budget), n, r.Part, func(frame []byte) error { return s.sendRows(ctx, frame) })
+	err = s.query(e, r).Serve(series.WithBudget(ctx, s.budget), n, r.Part, s.sendRows)
 	if fault, ok := errors.AsType[*exec.PanicError](err); ok {
 		e.options.Logger.Error("query panicked", "query", n.Expr.String(), "err", err, "stack", fault.Stack)
 	}
@@ -124,8 +125,7 @@ func (e *Engine) Evaluate(ctx context.Context, from exec.Querier, request []byte
 
 // serving is a pushed part at its evaluator.
 type serving struct {
-	gate       *gate
-	outside    bool // it has no slot
+	ticket     ticket
 	budget     *Budget
 	watched    *watched
 	selecting  sync.Mutex // is held while selections is replaced
@@ -154,10 +154,10 @@ func (s *serving) query(e *Engine, r pushRequest) *exec.Query {
 }
 
 // charge returns the context for one selection.
-func (s *serving) charge(ctx context.Context, vs *parser.VectorSelector) context.Context {
+func (s *serving) charge(ctx context.Context, vs *parser.VectorSelector, mint, maxt int64) context.Context {
 	s.selecting.Lock()
 	defer s.selecting.Unlock()
-	all := []*selectorBudget{{whole: s.budget, matchers: vs.LabelMatchers}}
+	all := []*selectorBudget{{whole: s.budget, matchers: vs.LabelMatchers, work: workPerSeries(mint, maxt)}}
 	if before := s.selections.Load(); before != nil {
 		all = append(all, *before...)
 	}
@@ -211,21 +211,6 @@ func (s *serving) sendFrame(rows []byte) error {
 }
 
 // sendRows sends a frame of the executor, without a slot.
-func (s *serving) sendRows(ctx context.Context, rows []byte) error {
-	s.leave()
-	if err := s.sendFrame(rows); err != nil {
-		return err
-	}
-	if err := s.gate.resume(ctx); err != nil {
-		return err
-	}
-	s.outside = false
-	return nil
-}
-
-func (s *serving) leave() {
-	if !s.outside {
-		s.outside = true
-		s.gate.leave()
-	}
+func (s *serving) sendRows(rows []byte) error {
+	return s.ticket.whileSending(func() error { return s.sendFrame(rows) })
 }

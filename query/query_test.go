@@ -238,7 +238,7 @@ func TestQueue(t *testing.T) {
 		}
 	}
 	start(5)
-	eventually(t, func() bool { return e.gate.running() == 2 && e.gate.waiting.Load() == 3 })
+	eventually(t, func() bool { return e.gate.load() == gateLoad{running: 2, waiting: 3} })
 	if n := gauge(t, registry, "varve_query_active"); n != 2 {
 		t.Errorf("%v active", n)
 	}
@@ -252,7 +252,7 @@ func TestQueue(t *testing.T) {
 	if outcomes["answered"] != 5 || outcomes["full"] != 1 || len(outcomes) != 2 {
 		t.Errorf("%v", outcomes)
 	}
-	if e.gate.running() != 0 || e.gate.waiting.Load() != 0 {
+	if e.gate.load() != (gateLoad{}) {
 		t.Error("slots were not given back")
 	}
 }

@@ -41,6 +41,9 @@ func (q *limitedQuerier) Select(ctx context.Context, sorted bool, hints *storage
 		exec.SortMatchers(matchers) // in place: Prometheus's engine takes the result's labels from them
 	}
 	part := &selectorBudget{whole: q.budget, matchers: matchers}
+	if hints != nil && hints.Func != "series" { // A list of series reads no samples.
+		part.work = workPerSeries(hints.Start, hints.End)
+	}
 	set := q.Querier.Select(series.WithBudget(ctx, part), sorted, hints, matchers...)
 	if late, ok := ctx.Value(lateWarningsKey{}).(*annotations.Annotations); ok {
 		q.late = late

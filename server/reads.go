@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"math"
 	"path/filepath"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/varve-db/varve/api"
 	"github.com/varve-db/varve/forward"
+	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/ingest/scrape"
 	"github.com/varve-db/varve/internal/memory"
 	"github.com/varve-db/varve/query"
@@ -118,7 +120,10 @@ func outsideDeps(b *base, deleters deleterOf, catchUp *catchup.Service, forwarde
 }
 
 func (q *querying) part(deleting []part.Job) part.Part {
-	return part.Part{Name: "queries", Routes: q.routes, Jobs: deleting, Cancel: q.api.Close, Close: part.Infallible(q.api.Close)}
+	return part.Part{
+		Name: "queries", Routes: q.routes, Jobs: deleting, Cancel: q.api.Close, Close: part.Infallible(q.api.Close),
+		Findings: func(context.Context) []health.Finding { return q.engine.Findings() },
+	}
 }
 
 // unfenced is the user value of a request that has not passed this node's barrier.

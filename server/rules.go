@@ -96,6 +96,7 @@ func (r *ruling) part() part.Part {
 func (r *ruling) newEngine(c config.Config) *query.Engine {
 	options := queryLimits(r.node, c, r.memory)
 	options.ConcurrentMax = 2 * r.slots
+	options.TurnsMax = -1 // Rules have waited for their own slots, and a round must not wait again.
 	options.ParsedMax, options.ParsedBytesMax, options.LedgerMax = parsedRulesMax, parsedRuleBytesMax, -1
 	options.MemoryUse = r.memory.Use("rules").Prefer()
 	return query.New(options)

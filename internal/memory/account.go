@@ -25,8 +25,13 @@ type Account struct {
 	request bool                        // it is of one
 	slow    atomic.Pointer[slowRequest] // nil unless Slow was called
 
+	work    atomic.Int64 // see Weigh
+	hasTurn atomic.Bool  // it is among the budget's holders
+	through Waiter       // may be nil
+
 	// Guarded by the budget's lock.
 	lasting bool // it takes no turn among the large ones
+	passer  bool // its turn is an extra one
 	waiters int
 	closed  bool
 }
@@ -73,7 +78,7 @@ func (a *Account) Settle() {
 	}
 	a.lasting = true
 	if held := a.granted.Load(); b.large(held) {
-		b.holders--
+		b.endTurnLocked(a)
 	} else {
 		b.heldLarge += held
 	}
@@ -85,6 +90,20 @@ func (a *Account) Settle() {
 func (a *Account) Until(done <-chan struct{}) {
 	if a != nil {
 		a.done = done
+	}
+}
+
+// Waiter is a request that gives something back while it waits for memory.
+type Waiter interface {
+	// AwaitMemory calls wait once, and returns its error or one of its own. Meanwhile the request
+	// holds at most bytes, beside what its turn among the large requests covers.
+	AwaitMemory(bytes int64, wait func() error) error
+}
+
+// WaitThrough has the waits of Take and Borrow go through w. It is called before a is shared with other goroutines.
+func (a *Account) WaitThrough(w Waiter) {
+	if a != nil {
+		a.through = w
 	}
 }
 
@@ -228,6 +247,14 @@ func (a *Account) Held() int64 {
 		return 0
 	}
 	return a.held.Load()
+}
+
+// Granted returns how many bytes others cannot have because of a.
+func (a *Account) Granted() int64 {
+	if a == nil {
+		return 0
+	}
+	return a.granted.Load()
 }
 
 // Close gives everything back. It may be called twice; charges after it count for

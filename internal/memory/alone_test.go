@@ -24,7 +24,7 @@ func TestALoneRequestBlamesNoOthers(t *testing.T) {
 	other := b.Use("writes").Open(nil)
 	defer other.Close()
 	other.Add(8 << 20)
-	if err := grow(); !strings.Contains(err.Error(), "other requests hold it") {
+	if err := grow(); !strings.Contains(err.Error(), "were ahead of this one") {
 		t.Errorf("beside another request: %v", err)
 	}
 }

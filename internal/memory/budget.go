@@ -74,12 +74,13 @@ type Budget struct {
 	slowTurn chan struct{} // is full while a slow request has it
 
 	mu        sync.Mutex
-	last      uint64 // number of the account opened last
-	granted   int64  // to all accounts
-	borrowed  int64  // by all accounts, see Borrow
-	heldLarge int64  // of granted, by large requests and lasting accounts
-	holders   int    // requests that were granted much: see large
-	stuck     int    // accounts that were granted much and wait
+	last      uint64     // number of the account opened last
+	granted   int64      // to all accounts
+	borrowed  int64      // by all accounts, see Borrow
+	heldLarge int64      // of granted, by large requests and lasting accounts
+	holders   []*Account // requests that were granted much: see large
+	passers   int        // holders of extra turns
+	stuck     int        // accounts that were granted much and wait
 	waiting   []*waiter
 	uses      []*Use
 	caches    []Shrinkable

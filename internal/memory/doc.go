@@ -5,7 +5,7 @@
 //
 // A Budget gives requests what the series leave. Each request charges an Account before it allocates much, and
 // waits while others hold the memory. Caches get the rest, and shrink first (shares.go). Requests that wait for a bucket
-// take turns only among themselves (slow.go).
+// take turns only among themselves (slow.go). A request with little work passes those with far more (passing.go).
 //
 // Above: whoever keeps something whose size senders, readers or rules decide. Below: nothing of this project.
 // Concurrency: everything may be called together; an Account may be charged by several

@@ -83,8 +83,8 @@ func TestGivesUp(t *testing.T) {
 			t.Error(err)
 		}
 		leaves.Close()
-		if b.Waiting() != 0 || b.stuck != 0 || b.holders != 1 {
-			t.Errorf("%d wait, %d of %d holders are stuck", b.Waiting(), b.stuck, b.holders)
+		if b.Waiting() != 0 || b.stuck != 0 || len(b.holders) != 1 {
+			t.Errorf("%d wait, %d of %d holders are stuck", b.Waiting(), b.stuck, len(b.holders))
 		}
 		holder.Close()
 	})
@@ -202,8 +202,8 @@ func TestSettledOnesTakeNoTurn(t *testing.T) {
 		}
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.holders != 0 || b.heldLarge != b.granted {
-			t.Errorf("%d holders, %d of %d bytes", b.holders, b.heldLarge, b.granted)
+		if len(b.holders) != 0 || b.heldLarge != b.granted {
+			t.Errorf("%d holders, %d of %d bytes", len(b.holders), b.heldLarge, b.granted)
 		}
 	})
 }
@@ -289,8 +289,8 @@ func TestManyTogether(t *testing.T) {
 	group.Wait()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if u.peak > limit+limit/smallReserve+quantumBytes || b.granted != 0 || b.heldLarge != 0 || b.holders != 0 || b.stuck != 0 || len(b.waiting) != 0 || u.accounts != 0 {
-		t.Errorf("peak %d; left: %d bytes, %d holders, %d stuck, %d waiting, %d accounts", u.peak, b.granted, b.holders, b.stuck, len(b.waiting), u.accounts)
+	if u.peak > limit+limit/smallReserve+quantumBytes || b.granted != 0 || b.heldLarge != 0 || len(b.holders) != 0 || b.stuck != 0 || len(b.waiting) != 0 || u.accounts != 0 {
+		t.Errorf("peak %d; left: %d bytes, %d holders, %d stuck, %d waiting, %d accounts", u.peak, b.granted, len(b.holders), b.stuck, len(b.waiting), u.accounts)
 	}
 }
 

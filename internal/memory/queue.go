@@ -68,11 +68,19 @@ func (b *Budget) take(a *Account) error {
 	b.enqueueLocked(w)
 	b.unlockLocked()
 	b.mu.Unlock()
+	if a.through == nil {
+		return b.await(w)
+	}
+	// Also a request that holds nothing counts as the largest small one. So few wait here, and writes find room in the queue.
+	return a.through.AwaitMemory(b.limit/smallShare, func() error { return b.await(w) })
+}
 
+// await returns the answer that w gets.
+func (b *Budget) await(w *waiter) error {
 	select {
 	case err := <-w.answer:
 		return err
-	case <-a.done:
+	case <-w.account.done:
 		return b.giveUp(w, ErrEnded)
 	case <-time.After(b.options.WaitMax):
 		return b.giveUp(w, ErrBusy)
@@ -97,10 +105,15 @@ func (b *Budget) passLocked(a *Account) bool {
 		switch {
 		case a.lasting: // it takes no turn
 			fits = total <= limit+quantumBytes
-		case b.holders == 0 || began && b.holders == 1: // alone, it may hold everything
+		case len(b.holders) == 0 || began && len(b.holders) == 1: // alone, it may hold everything
 			fits = total <= limit+quantumBytes
-		case !began && (b.stuck > 0 || b.holders >= b.turns() || total > limit/togetherMax):
+		case !began && (b.stuck > 0 || total > limit/togetherMax):
 			fits = false
+		case !began && b.turnsTakenLocked():
+			fits = b.mayPassLocked(a, total)
+			a.passer = fits
+		case a.passer: // It may use what the others must leave free, since they do not give way to it.
+			fits = total <= limit
 		default:
 			fits = total <= limit-limit/smallReserve
 		}
@@ -134,8 +147,12 @@ func (b *Budget) grantLocked(a *Account, n int64) {
 	if before {
 		change = -1
 	}
-	if !a.lasting {
-		b.holders += change
+	switch {
+	case a.lasting:
+	case after:
+		b.beginTurnLocked(a)
+	default:
+		b.endTurnLocked(a)
 	}
 	if a.waiters > 0 {
 		b.stuck += change
@@ -181,6 +198,10 @@ func (b *Budget) giveUp(w *waiter, err error) error {
 	if isAlone := a.request && a.use.granted > 0 && b.requestsLocked() == 1; isAlone && errors.Is(err, ErrBusy) {
 		return &aloneError{left: max(b.limitLocked()-b.granted+a.granted.Load(), 0), setting: b.setting()}
 	}
+	hadRoom := b.stuck == 0 && b.heldLarge+a.granted.Load()+a.missing() <= b.limitLocked()/togetherMax
+	if hadRoom && !a.HasTurn() && b.turnsTakenLocked() && errors.Is(err, ErrBusy) {
+		return errTurnsTaken
+	}
 	return err
 }
 
@@ -224,7 +245,7 @@ func (b *Budget) admitLocked() {
 // unlockLocked refuses the youngest request when all that hold much wait for each other. It gives back what it holds as it ends. One that waits alone waits for what no
 // request holds.
 func (b *Budget) unlockLocked() {
-	if b.stuck < max(b.holders, 2) {
+	if b.stuck < max(len(b.holders), 2) {
 		return
 	}
 	for i := len(b.waiting) - 1; i >= 0; i-- {

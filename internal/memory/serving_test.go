@@ -22,7 +22,7 @@ func TestServingWorkTakesNoTurn(t *testing.T) {
 	for _, a := range []*Account{first, second, query} {
 		a.Close()
 	}
-	if b.granted != 0 || b.heldLarge != 0 || b.holders != 0 || b.stuck != 0 {
-		t.Errorf("left are %d and %d bytes, %d holders, %d that wait", b.granted, b.heldLarge, b.holders, b.stuck)
+	if b.granted != 0 || b.heldLarge != 0 || len(b.holders) != 0 || b.stuck != 0 {
+		t.Errorf("left are %d and %d bytes, %d holders, %d that wait", b.granted, b.heldLarge, len(b.holders), b.stuck)
 	}
 }

@@ -108,7 +108,7 @@ func (c *counted) count(ctx context.Context) (ok bool, err error) {
 	s := selection{query: c.query, vs: c.vs, grid: c.grid}
 	at, _ := s.reference()
 	if c.query.Charge != nil {
-		ctx = c.query.Charge(ctx, c.vs)
+		ctx = c.query.Charge(ctx, c.vs, at, at)
 	}
 	names := slices.Clone(c.expr.Grouping)
 	slices.Sort(names)

@@ -168,7 +168,7 @@ func (q *Query) CountSeries(ctx context.Context, s *plan.Selector) (int, error) 
 		inputs = append(inputs, series)
 	}
 	if q.Charge != nil {
-		ctx = q.Charge(ctx, s.Vector)
+		ctx = q.Charge(ctx, s.Vector, s.Mint, s.Maxt)
 	}
 	set, err := q.From.Select(ctx, s.Mint, s.Maxt, s.Vector.LabelMatchers)
 	if err != nil {

@@ -68,7 +68,7 @@ func (s *selection) open(ctx context.Context) ([]Series, error) {
 		back = s.query.Lookback
 	}
 	if s.query.Charge != nil {
-		ctx = s.query.Charge(ctx, s.vs)
+		ctx = s.query.Charge(ctx, s.vs, start-back, last)
 	}
 	s.ctx = ctx
 	var err error

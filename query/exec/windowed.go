@@ -34,7 +34,7 @@ var freeBounds = sync.Pool{New: func() any { return new(window.Bounds) }}
 func (p *windowed) Grid() Grid { return p.of.Grid }
 
 func (p *windowed) begin(ctx context.Context) ([]Series, error) {
-	p.ctx = p.charged(ctx)
+	p.ctx = p.charged(ctx, p.of.Mint, p.of.Maxt)
 	var err error
 	read := WindowRead{Mint: p.of.Mint, Maxt: p.of.Maxt, Width: p.of.Width, From: p.of.From, Part: p.part}
 	if p.set, err = p.query.Windows.From.SelectWindows(p.ctx, read, p.vs.LabelMatchers); err != nil {
@@ -49,11 +49,11 @@ func (p *windowed) begin(ctx context.Context) ([]Series, error) {
 }
 
 // charged returns a context that charges one selection to the selector.
-func (p *windowed) charged(ctx context.Context) context.Context {
+func (p *windowed) charged(ctx context.Context, mint, maxt int64) context.Context {
 	if p.query.Charge == nil {
 		return ctx
 	}
-	return p.query.Charge(ctx, p.vs)
+	return p.query.Charge(ctx, p.vs, mint, maxt)
 }
 
 func (p *windowed) close() {

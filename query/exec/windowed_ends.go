@@ -53,7 +53,7 @@ func (p *windowed) selectEnds(ctx context.Context) (_ WindowSelection, err error
 			continue
 		}
 		// The limit of series holds for each selection: they are the same series.
-		if e.set, err = p.query.From.Select(p.charged(ctx), e.mint, e.maxt, p.vs.LabelMatchers); err != nil {
+		if e.set, err = p.query.From.Select(p.charged(ctx, e.mint, e.maxt), e.mint, e.maxt, p.vs.LabelMatchers); err != nil {
 			return nil, err
 		}
 		inputs[k] = seriesIn(e.set)

@@ -41,7 +41,7 @@ func (q *Query) settings() []Setting {
 			value: countValue{&q.ConcurrencyMax}},
 		{Name: "query.max-queue", Default: "500", Help: "Maximum number of queued queries; more get 503.",
 			value: countValue{&q.QueueMax}},
-		{Name: "query.queue-wait", Default: "30s", Help: "How long a query waits in the queue before it gets 503.",
+		{Name: "query.queue-wait", Default: "30s", Help: "How long a query waits in the queue before it gets 503. A wide query waits twice as long for its turn.",
 			value: durationValue{&q.QueueWait}},
 		{Name: "query.lookback-delta", Default: "5m", Help: "How far back an instant selector looks for a sample.",
 			value: durationValue{&q.LookbackDelta}},
