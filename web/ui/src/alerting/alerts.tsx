@@ -8,7 +8,7 @@ import { alertChangedLink } from '../shared/changedlink'
 import { parseValue } from '../shared/data'
 import { cell, count, visible, type Unit } from '../shared/format'
 import { isLink, Prose } from '../shared/manuallinks'
-import { useData, useLookup, useOld } from '../shared/load'
+import { Old, useData, useLookup, useOld } from '../shared/load'
 import { Facts, Problem, Warnings } from '../shared/parts'
 import { formatRoute, type Route } from '../shared/route'
 import { useChange } from '../shared/store'
@@ -36,7 +36,7 @@ const zeroTime = new Date(0).toISOString() // stands for a start that the sender
 const isInactive = (l: Listed) => l.alerts.length === 0 && !fails(l.rule)
 
 export function AlertsPage({ route }: { route: Route }) {
-  const { data, warnings, error, again } = useData('alerts', loadAlerting, refreshMs)
+  const { data, warnings, error, old, again } = useData('alerts', loadAlerting, refreshMs)
   const { data: access } = useAccess()
   const sent = useData('deliveries', (signal) => get<Deliveries>('deliveries', {}, signal), refreshMs)
   const deliveries = sent.data
@@ -47,7 +47,6 @@ export function AlertsPage({ route }: { route: Route }) {
   const [draft, setDraft] = useState(route.parameters.get('silence'))
   useChange(route, () => setDraft(route.parameters.get('silence')))
   const opener = useRef<HTMLButtonElement>(null)
-  const old = useOld()
   const newSilence = managers?.embedded
     ? <button type="button" ref={opener} disabled={!mayWrite || old} aria-expanded={draft !== null} onClick={() => setDraft(draft ?? '')}>New silence</button>
     : managers?.outside[0] && <a class="button" href={silenceLink(managers.outside[0], {})} target="_blank" rel="noopener noreferrer">New silence</a>
@@ -81,7 +80,7 @@ export function AlertsPage({ route }: { route: Route }) {
     cards.splice(calm, 0, <Silences key="silences" silences={managers.silences} ended={managers.ended} {...context} />)
   }
   return (
-    <>
+    <Old.Provider value={old}>
       <Problem error={error ?? data.managersError} />
       {data.managersError && <p class="warning">This page lacks the silences and the alerts from other senders.</p>}
       <Warnings all={warnings} />
@@ -102,7 +101,7 @@ export function AlertsPage({ route }: { route: Route }) {
       {state === '' && calm > 0 && <JumpToHistory />}
       {cards}
       {more}
-    </>
+    </Old.Provider>
   )
 }
 

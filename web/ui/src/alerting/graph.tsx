@@ -59,13 +59,14 @@ export function AlertGraph({ rule, alerts }: { rule: Rule; alerts: Alert[] }) {
   const wanted = useMemo(() => alerts.map((a) => seriesLabels(a.labels, rule)), [alerts])
   const hours = hoursToShow(alerts, Date.now())
   const { data, error } = useData(JSON.stringify([rule.query, hours, wanted]), (signal) => load(rule, wanted, hours, signal), graphRefreshMs)
-  if (error ?? chartError) return <Problem error={error ?? chartError} />
-  if (!data || !chart) return <p class="empty coming">Loading…</p>
+  const problem = (error ?? chartError) && <Problem error={error ?? chartError} />
+  if (!data || !chart) return problem || <p class="empty coming">Loading…</p>
   const { answers, exprs, linked, threshold, unit } = data
   const unsaid = gapSentences(answers.flatMap((a) => [...a.warnings, ...a.infos])).filter((text) => !rule.warnings?.includes(text))
   const zoom = (from: number, to: number) => { location.hash = queryLink(linked, fixedMoment(Math.floor(from) * 1000), fixedMoment(Math.ceil(to) * 1000), rule.dialect) }
   return (
     <>
+      {problem}
       <p class="note same">
         {threshold && <span class="threshold">alerts at {threshold.op} {formatNumber(threshold.value, unit)}</span>}
         {exprs.length > 1 && <span>A is the value, B its threshold.</span>}

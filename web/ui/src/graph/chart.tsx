@@ -2,7 +2,7 @@
 // loaded while the server answers.
 
 import type { ComponentChildren } from 'preact'
-import { useContext, useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import uPlot from 'uplot'
 import { caption, valueText, type GraphLine } from './answers'
 import { lineColour } from './colours'
@@ -12,7 +12,7 @@ import type { Gap } from '../shared/gaps'
 import { Legend, ShortLegend } from './legend'
 import { axisEnds, axisMarks, enclosing, mirrored, styledLines, thresholdLines } from './looks'
 import { MarkControls, MarkLayer, proposal, type Span } from './mark'
-import { AreOld } from './old'
+import { useOld } from '../shared/load'
 import { sortRows } from '../shared/rows'
 import { GapKey, Shading } from './shading'
 import { formatTime } from '../shared/time'
@@ -372,7 +372,7 @@ export function Chart(p: Props) {
   const hidden = useMemo((): Choice => (line) => only.length > 0 && !only.includes(line.key), [only])
   const unit = lines.length < p.lines.length ? (lines[0]?.unit ?? p.unit) : p.unit // A hidden line leaves the left axis to the next one.
   const { host, tip, heat, box } = usePlot({ ...p, unit }, shown, hidden)
-  const old = useContext(AreOld)
+  const old = useOld()
   const [span, setSpan] = useState<Span | null>(null)
   const toggle = ({ key }: GraphLine, add: boolean) => {
     if (add) setPicked(only.includes(key) ? only.filter((other) => other !== key) : [...only, key])

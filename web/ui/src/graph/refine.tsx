@@ -1,17 +1,16 @@
 // Buttons that rewrite an expression: split by a label, filter by a value, expand a recorded name.
 
-import { useContext, useMemo } from 'preact/hooks'
+import { useMemo } from 'preact/hooks'
 import { analysis, type Answer } from './answers'
 import { post, type Labels } from '../shared/api'
 import { series, telling } from '../shared/data'
 import { beginning, labelPair, visible } from '../shared/format'
-import { useLookup } from '../shared/load'
+import { useLookup, useOld } from '../shared/load'
 import { formatRoute } from '../shared/route'
-import { AreOld } from './old'
 
 export function FilterButton({ label, value, onFilter }: { label: string; value: string; onFilter(): void }) {
   const name = `Filter by ${labelPair(label, value)}`
-  return <button type="button" class="filter" disabled={useContext(AreOld)} aria-label={name} title={name} onClick={(e) => { e.stopPropagation(); onFilter() }} />
+  return <button type="button" class="filter" disabled={useOld()} aria-label={name} title={name} onClick={(e) => { e.stopPropagation(); onFilter() }} />
 }
 
 const selectorsMax = 8 // each costs a request
@@ -41,7 +40,7 @@ export function SplitButtons({ answer, tag, onSplit }: { answer: Answer; tag: st
   const key = [expr, Math.floor(range.from / lookupMs), Math.floor(range.to / lookupMs)].join()
   const { data } = useLookup(key, async (signal) =>
     ({ data: { expr, labels: await commonLabels(answer, signal), addsUp: (await analysis()).addsUp(expr) } }))
-  const old = useContext(AreOld)
+  const old = useOld()
   const offered = useMemo(() => {
     if (data?.expr !== expr) return []
     const shown = series(answer.data).map((s) => s.metric)
@@ -68,7 +67,7 @@ async function expansions(expr: string) {
 // RecordedNames offers the rule behind each recorded metric of an expression.
 export function RecordedNames({ expr, onExpand }: { expr: string; onExpand(expr: string): void }) {
   const { data } = useLookup(expr, async () => ({ data: await expansions(expr) }))
-  const old = useContext(AreOld)
+  const old = useOld()
   if (data?.expr !== expr) return null
   return (
     <>

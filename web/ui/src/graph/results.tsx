@@ -11,7 +11,7 @@ import { isOutage, isRefusal, useCode, useLate, useLookup, useStanding } from '.
 import { Problem } from '../shared/parts'
 import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
-import { OldNote } from './old'
+import { toSecond } from '../shared/time'
 import { Table } from './table'
 import { distinctDots, dots, ExemplarList, type Dot } from './traces'
 import type { Place } from './links'
@@ -69,6 +69,11 @@ export function useAnswers(questions: Question[], { pace }: { pace: Pace }, type
   const old = answers.length > 0 && (!!kept || late)
   const oldNote = old && !shared && <OldNote askedAt={askedAt!} />
   return { answers, failures, tookMs, old, oldNote, cancel: busy ? cancel : undefined }
+}
+
+function OldNote({ askedAt }: { askedAt: number }) {
+  const [utc] = useUTC()
+  return <p class="warning">This is an old result, from {toSecond(utc)(askedAt)}.</p>
 }
 
 // useChart loads the chart's code.

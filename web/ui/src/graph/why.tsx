@@ -1,18 +1,16 @@
 // Why an answer has no series: the part that is empty, and corrections that the server has tried.
 
-import { useContext } from 'preact/hooks'
 import { useRestricted } from '../shared/access'
 import type { Answer } from './answers'
 import { post } from '../shared/api'
 import { counted, visible } from '../shared/format'
-import { useLookup } from '../shared/load'
+import { useLookup, useOld } from '../shared/load'
 import { Warnings } from '../shared/parts'
 import { reasonText, useRefused } from '../shared/refusals'
 import { SeesOnly } from '../shared/restricted'
 import { formatRoute } from '../shared/route'
 import '../shared/operate.css' // The first import places a sheet, and those of the pages have to come after this one.
 import { Expression } from '../promql/expression'
-import { AreOld } from './old'
 import './why.css'
 
 interface Correction { text: string; query: string; start?: number; end?: number }
@@ -39,7 +37,7 @@ export function Why({ answer, tag, onQuery, onRange }: Props) {
   const { data, warnings, error } = useLookup(key, (signal) => post<Report>('query_why', { query: expr, dialect, ...times, timeout: 20 }, signal))
   const correct = ({ query, start, end }: Correction) =>
     end === undefined ? onQuery(query) : onRange(start ?? end - (range.to - range.from) / 1000, end)
-  const old = useContext(AreOld)
+  const old = useOld()
   const unrestricted = useRestricted() === null
   const missing = data?.findings.filter((f) => missingSeries.includes(f.kind)) ?? []
   return (

@@ -1,6 +1,7 @@
 // The one way to load. Each load tells the page how current it is, and the frame shows that (frame/age.tsx).
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { createContext } from 'preact'
+import { useContext, useEffect, useRef, useState } from 'preact/hooks'
 import { ApiError, NoResponse, type Reply } from './api'
 
 type Load<T> = (signal: AbortSignal) => Promise<Reply<T>>
@@ -75,6 +76,7 @@ function useRequests<T>(key: string | undefined, load: Load<T>, every: number) {
       if (outcome instanceof Error) {
         setState((last) => ({ ...last, error: outcome, loading: false }))
         if (isOutage(outcome)) pauseMs = Math.min(every || retryMs, retryMs)
+        ofLoads.add(outcome)
       } else {
         setState({ data: outcome.data, warnings: outcome.warnings, loading: false, key, askedAt, tookMs: Date.now() - askedAt })
       }
@@ -126,6 +128,7 @@ export function useLate(waiting: boolean, tookMs?: number): boolean {
   return waiting && late
 }
 
+const ofLoads = new WeakSet<Error>() // and not of changes, whose failure always shows
 const loads = new Set<{ current: Standing }>()
 const watchers = new Set<() => void>()
 const tell = () => watchers.forEach((watcher) => watcher())
@@ -136,7 +139,7 @@ export const standings = () => [...loads].map((load) => load.current)
 export function useStanding(standing: Standing) {
   const latest = useRef(standing)
   latest.current = standing
-  if (standing.old && isOutage(standing.error)) told.add(standing.error!)
+  if (standing.error) ofLoads.add(standing.error)
   useEffect(() => {
     loads.add(latest)
     tell()
@@ -147,22 +150,31 @@ export function useStanding(standing: Standing) {
   }, [standing.old])
 }
 
-const told = new WeakSet<Error>()
-
-// isTold reports whether the frame tells of an error, so that no panel needs to repeat it.
-export const isTold = (error: Error) => told.has(error)
-
-// useOld reports whether anything on the page is old. A button that depends on one load alone reads that load's old.
-export function useOld(): boolean {
-  const find = () => standings().some((s) => s.old)
-  const [old, setOld] = useState(find)
+// usePageOld reports whether anything on the page is old. Most callers need not know most of the time.
+function usePageOld(wanted: boolean): boolean {
+  const find = () => wanted && standings().some((s) => s.old)
+  const [, setOld] = useState(find)
   useEffect(() => {
+    if (!wanted) return
     const watcher = () => setOld(find())
     watchers.add(watcher)
     watcher()
     return () => {
       watchers.delete(watcher)
     }
-  }, [])
-  return old
+  }, [wanted])
+  return find()
 }
+
+// Old says whether the values are old that the buttons below it use. So a slow graph does not keep anybody from silencing an alert.
+export const Old = createContext<boolean | undefined>(undefined)
+
+// useOld is for a button that uses loaded values. Outside of Old, any old value of the page counts.
+export function useOld(): boolean {
+  const own = useContext(Old)
+  const page = usePageOld(own === undefined)
+  return own ?? page
+}
+
+// useTold reports whether the frame tells of an error, so that no panel needs to repeat it.
+export const useTold = (error?: Error) => usePageOld(isOutage(error) && ofLoads.has(error!))

@@ -4,7 +4,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { ApiError } from './api'
 import { beginning, count, visible } from './format'
-import { isTold } from './load'
+import { useTold } from './load'
 
 // kinds are the API's types of errors in words.
 const kinds: Record<string, string> = {
@@ -16,7 +16,8 @@ const kinds: Record<string, string> = {
 }
 
 export function Problem({ error }: { error?: Error }) {
-  if (!error || isTold(error)) return null
+  const told = useTold(error)
+  if (!error || told) return null
   const kind = error instanceof ApiError ? error.kind : 'network'
   const title = kinds[kind] ?? kind
   return (

@@ -4,7 +4,7 @@ import { createContext } from 'preact'
 import { useContext, useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { colour } from '../../graph/colours'
 import { count, formatNumber, labelPair, placesFor, visible, type Unit } from '../../shared/format'
-import { isOutage, isTold, useData } from '../../shared/load'
+import { isOutage, useData, useTold } from '../../shared/load'
 import { breakable, Warnings } from '../../shared/parts'
 import { parse } from '../../promql/syntax'
 import { deriveUnits } from '../../promql/units'
@@ -47,6 +47,7 @@ export function Tile({ title, help, subject, onOpen, onValue }: Props) {
     return { data: await loadPicture(subject, signal) }
   })
   settled.current = !!picture || (!!error && !isOutage(error))
+  const told = useTold(error)
   const described = useContext(Descriptions)
   const unit = useMemo(() => deriveUnits(picture ? parse(picture.expr) : null, (name) => metadataOf(name, described)).values, [picture])
   const drawn = picture?.lines.some((line) => line.summary.max !== null)
@@ -63,7 +64,7 @@ export function Tile({ title, help, subject, onOpen, onValue }: Props) {
       {picture && picture.warnings.length > 0 && (
         <details><summary>{picture.gaps.length > 0 ? 'Samples may be missing' : 'Warning'}</summary><Warnings all={picture.warnings} /></details>
       )}
-      {error && !isTold(error) && <p class="warning">{visible(error.message)} <button type="button" onClick={again}>Try again</button></p>}
+      {error && !told && <p class="warning">{visible(error.message)} <button type="button" onClick={again}>Try again</button></p>}
     </li>
   )
 }

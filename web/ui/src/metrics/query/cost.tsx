@@ -22,7 +22,7 @@ export function Progress({ exprs }: { exprs: string[] }) {
     await new Promise((done) => setTimeout(done, progressMs)) // Most queries end before that.
     const { data } = await get<{ queries: ActiveQuery[] }>('status/active_queries', {}, signal)
     return { data: data.queries.find((q) => exprs.some((expr) => q.query.replaceAll(/\s/g, '') === expr.replaceAll(/\s/g, ''))) }
-  }, 1)
+  }, progressMs)
   return (
     <span class="cost" role="status">
       <span class="spinner" /> {mine ? progressText(mine) : 'running'}

@@ -3,7 +3,7 @@
 import { useRestricted } from '../../shared/access'
 import { series } from '../../shared/data'
 import { hostLabels, layerLabels } from '../../shared/layers'
-import { isOutage, useCode, useLookup } from '../../shared/load'
+import { useCode, useLookup } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Panel } from '../../shared/route'
 import type { Variable } from '../../shared/view'
@@ -33,7 +33,7 @@ export function Menus({ menus, onChange }: { menus: ReturnType<typeof useMenus>;
   return (
     <>
       {code && <code.Choices all={menus.all} offers={menus.offered} onChange={onChange} />}
-      <Problem error={menus.bindings && isOutage(menus.error) ? undefined : menus.error} />
+      <Problem error={menus.error} />
       <Warnings all={menus.warnings} />
     </>
   )

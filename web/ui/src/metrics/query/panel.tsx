@@ -11,9 +11,8 @@ import { Editor } from './editor'
 import { count, isKnownUnit, unitNames, visible, type Unit } from '../../shared/format'
 import { History } from './history'
 import { AlertLink } from './menus'
-import { isRefusal, useCode } from '../../shared/load'
+import { isRefusal, Old, useCode } from '../../shared/load'
 import { download, Problem } from '../../shared/parts'
-import { AreOld } from '../../graph/old'
 import { RecordedNames, SplitButtons } from '../../graph/refine'
 import { Explained, Results, useAnswers, useChart, type Actions, type Pace } from '../../graph/results'
 import { expressionsMax, type Panel } from '../../shared/route'
@@ -133,9 +132,9 @@ export function PanelView(p: Props) {
       {[...new Set(answers.flatMap((a) => a.infos))].map((w) => <p key={w} class="note">{w}</p>)}
       {answers.length + failures.length === 0 && <p class={cancel && panel.view === 'graph' ? 'empty coming' : 'empty'}>{cancel ? 'Loading…' : panel.expr.trim() === '' ? 'Write an expression and press Enter.' : ''}</p>}
       {oldNote}
-      <AreOld.Provider value={old}>
+      <Old.Provider value={old}>
         {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : results}
-      </AreOld.Provider>
+      </Old.Provider>
     </section>
   )
 }

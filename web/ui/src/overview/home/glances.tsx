@@ -6,7 +6,7 @@ import { colour } from '../../graph/colours'
 import { band } from '../../graph/shading'
 import { area, dots, path } from '../../metrics/explore/path'
 import { about, count, visible, type Unit } from '../../shared/format'
-import { useData, useLookup } from '../../shared/load'
+import { isOutage, useData, useLookup } from '../../shared/load'
 import { breakable, Problem, Warnings } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { formatTime } from '../../shared/time'
@@ -45,7 +45,7 @@ function Glance({ subject }: { subject: Subject }) {
   const [pointed, setPointed] = useState<number>()
   let blank = trend ? 'No values yet' : ''
   if (tooLarge) blank = `Open the graph to read its ${count(series)} series.`
-  if (error) blank = `The query failed: ${visible(error.message)}`
+  if (error) blank = isOutage(error) ? 'Not loaded' : `The query failed: ${visible(error.message)}`
   return (
     <section class="card glance" aria-label={`Graph: ${visible(title)}`}>
       <a href={link}>

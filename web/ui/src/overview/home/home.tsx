@@ -5,7 +5,7 @@ import { get } from '../../shared/api'
 import { useHasApplications, useHasKubernetes } from '../../shared/applications'
 import { beginning, count, visible } from '../../shared/format'
 import { Prose } from '../../shared/manuallinks'
-import { isTold, useCode, useData, whenSeen } from '../../shared/load'
+import { isOutage, useCode, useData, whenSeen } from '../../shared/load'
 import { applicationsViewLink, hostsViewLink, kubernetesViewLink, listViews, nodeViewLink, servicesViewLink, viewLink } from '../../graph/saved'
 import { partLink, partTitle, summary, type Finding, type Line, type Part, type Report } from '../../shared/report'
 import { useStored } from '../../shared/store'
@@ -98,7 +98,7 @@ function Views() {
         {all.slice(0, viewsMax).map((v) => <li key={v.name}><a href={viewLink(v.name)}>{visible(v.name)}</a></li>)}
         {all.length > viewsMax && <li>and {count(all.length - viewsMax)} more</li>}
       </ul>
-      {error && !isTold(error) && <p class="note">The saved dashboards did not load: {visible(error.message)}</p>}
+      {error && !isOutage(error) && <p class="note">The saved dashboards did not load: {visible(error.message)}</p>}
       {data && all.length === 0 && <p class="note">Save graphs of the Query page to find them here.</p>}
     </section>
   )

@@ -3,7 +3,6 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { analysis, askEach, gapSentences } from '../../graph/answers'
-import { AreOld } from '../../graph/old'
 import { Explained, Results, useAnswers, useChart } from '../../graph/results'
 import { askTogether } from '../../graph/union'
 import { unfill, type Bindings } from '../../graph/variables'
@@ -14,7 +13,7 @@ import { PanelWarnings } from '../../graph/warnings'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { beginning, count, visible, type Unit } from '../../shared/format'
-import { isTold } from '../../shared/load'
+import { isOutage, Old } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
 import { formatDuration } from '../../shared/time'
@@ -92,15 +91,15 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
       <PanelWarnings panel={box} all={answers.flatMap((a) => a.warnings).filter((w) => w !== truncated)} />
       {gapSentences(answers.flatMap((a) => a.infos)).map((text) => <p key={text} class="note">{visible(text)}</p>)}
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
-      {answers.length === 0 && failures.some((f) => isTold(f.error)) && <p class="empty">Not loaded</p>}
+      {answers.length === 0 && failures.some((f) => isOutage(f.error)) && <p class="empty">Not loaded</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
-        <AreOld.Provider value={old}>
+        <Old.Provider value={old}>
           <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
             place={{ from: state.from, to: state.to, variables: state.variables, bindings }}
             overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
             onExplain={(index, from, to) => { location.hash = changedLink(asked(index).expr, from, to, undefined, panel.dialect, panel.styles?.[index]?.unit || panel.unit) }}
             onFilter={(index, label, value) => void filter(index, label, value).catch(setError)} />
-        </AreOld.Provider>
+        </Old.Provider>
       )}
       {coarse && <p class="note coarse">The points lie {formatDuration(answers[0].range.step * 1000)} apart. For a target that has just started, choose a shorter range.</p>}
       {empty && quiet && !figure && <button type="button" class="link more" onClick={() => setCurious(true)}>Why is it empty?</button>}
