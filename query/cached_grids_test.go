@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,8 +14,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/promql/parser"
 
 	"github.com/varve-db/varve/internal/seeds"
+	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/series"
 )
 
@@ -71,11 +74,14 @@ func TestKeptStepsOfAnyGrid(t *testing.T) {
 	if g.asked > 2000 && g.hits < g.asked/8 {
 		t.Errorf("%d of %d queries were answered from kept results: the test hardly sees any", g.hits, g.asked)
 	}
+	if g.reordered > 10+g.hits/20 {
+		t.Errorf("%d of %d kept results differ, which the order of series does not explain", g.reordered, g.hits)
+	}
 }
 
 type gridTest struct {
 	*testing.T
-	asked, answered, hits, failures int
+	asked, answered, hits, reordered, failures int
 }
 
 func (g *gridTest) world(seed uint64) {
@@ -124,9 +130,35 @@ func (g *gridTest) compare(seed, n uint64, plain, cached *Engine, from Columnar,
 		if exactly(r.Query, want, again, wantErr, err) != "" {
 			return // it is not the same without a cache either
 		}
+		if dependsOnOrder(plain, r) {
+			g.reordered++
+			return // Further operators can magnify its rounding. TestKeptSumsOverJoins has the bound.
+		}
 		g.failures++
 		g.Errorf("VARVE_CACHE_SEED=%d query %d: %s\nfrom %d to %d every %s: %s", seed, n, r.Query, r.Start.UnixMilli(), r.End.UnixMilli(), r.Step, how)
 	}
+}
+
+// dependsOnOrder reports whether a query rounds or breaks ties over series whose order depends on the other steps.
+// That is where limitk, in the place of an aggregation, would keep the query out of the cache.
+func dependsOnOrder(e *Engine, r Request) (depends bool) {
+	expr, err := e.parse(r.Query)
+	if err == nil {
+		expr, err = promql.PreprocessExpr(expr, r.Start, r.End, r.Step)
+	}
+	if err != nil {
+		return false
+	}
+	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
+		if a, ok := node.(*parser.AggregateExpr); ok && a.Op != parser.COUNT && a.Op != parser.GROUP {
+			op, mayMerge := a.Op, strings.Contains(a.Expr.String(), "typed")
+			a.Op = parser.LIMITK
+			depends = depends || mayMerge || cache.NewPlan(expr, time.Minute) == nil
+			a.Op = op
+		}
+		return nil
+	})
+	return depends
 }
 
 func counterOf(c prometheus.Counter) float64 { return testutil.ToFloat64(c) }

@@ -59,6 +59,7 @@ type kept struct {
 	did           []string
 	hits, asked   int
 	keep          [2]time.Duration // of samples and of windows
+	ofPods        bool             // it has the samples of addPods, and sums over groups and joins
 }
 
 // blind hides what comes late from those who keep results.
@@ -194,6 +195,10 @@ func (k *kept) forget() string {
 func (k *kept) send(from, to time.Time, every time.Duration, share float64) {
 	var batch series.Batch
 	for h := range 4 {
+		if k.ofPods {
+			k.addPods(&batch, h, scrapes{from, to, every, share})
+			continue
+		}
 		for _, one := range []struct { // in order, so that a seed repeats a run
 			name string
 			next func(v float64) float64
@@ -274,7 +279,11 @@ func (k *kept) ask(r Request) string {
 		k.hits++
 	}
 	did := fmt.Sprintf("ask %s from %s to %s every %s", r.Query, r.Start.UTC(), r.End.UTC(), r.Step)
-	if how := exactly(r.Query, want, got, wantErr, gotErr); how != "" {
+	differ := exactly
+	if k.ofPods || strings.Contains(r.Query, "typed") { // Typed series may become one, which changes their order.
+		differ = closely
+	}
+	if how := differ(r.Query, want, got, wantErr, gotErr); how != "" {
 		panic(keptDifference(did + ": " + how))
 	}
 	return did

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"sync"
 	"sync/atomic"
@@ -28,8 +29,6 @@ const (
 	bytesMax = 1 << 40
 	// entryShare is the part of a cache that one entry may take.
 	entryShare = 4
-	// keyMax bounds keys: longer ones are not kept.
-	keyMax = 32 << 10
 	// pieceBytes makes sixteen pieces with their keys fit into 64 KiB, of which
 	// buckets consist.
 	pieceBytes = 4060
@@ -44,6 +43,15 @@ func New(bytes int64) *Cache {
 // A key leads to the number and the size of its entry; pieces lie under that
 // number and their own.
 
+// headKey returns a key as it is kept. A query that names hundreds of pods is too long for the cache below.
+func headKey(key string) []byte {
+	if len(key) <= pieceBytes {
+		return []byte(key)
+	}
+	sum := sha256.Sum256([]byte(key))
+	return sum[:]
+}
+
 func pieceKey(number uint64, piece int) (key [16]byte) {
 	binary.LittleEndian.PutUint64(key[:8], number)
 	binary.LittleEndian.PutUint64(key[8:], uint64(piece))
@@ -54,7 +62,7 @@ func pieceKey(number uint64, piece int) (key [16]byte) {
 // Release.
 func (c *Cache) Get(key string) *Entry {
 	var head [16]byte
-	found := c.kept.Get(head[:0], []byte(key))
+	found := c.kept.Get(head[:0], headKey(key))
 	if len(found) != len(head) {
 		return nil
 	}
@@ -89,7 +97,7 @@ func (c *Cache) Release(e *Entry) {
 
 // Set keeps an entry in the place of the key's last one, if it is not too large.
 func (c *Cache) Set(key string, entry *Entry) {
-	if len(key) > keyMax || len(entry.values) > c.entryMax {
+	if len(entry.values) > c.entryMax {
 		return
 	}
 	buffer := c.buffers.Get().(*[]byte)
@@ -107,7 +115,7 @@ func (c *Cache) Set(key string, entry *Entry) {
 		c.kept.Set(piece[:], rest[:n])
 		rest = rest[n:]
 	}
-	c.kept.Set([]byte(key), head[:])
+	c.kept.Set(headKey(key), head[:])
 }
 
 // Bytes returns what the cache takes.

@@ -182,8 +182,8 @@ func TestCacheIsBounded(t *testing.T) {
 	if e := c.Get("59"); e == nil || e.grid != entry.grid {
 		t.Error("an entry larger than a share took the place of another")
 	}
-	long := strings.Repeat("x", keyMax+1)
-	if c.Set(long, entry); c.Get(long) != nil {
-		t.Error("a key was kept that is too long")
+	long := strings.Repeat("x", 100_000)
+	if c.Set(long+"a", entry); c.Get(long+"a") == nil || c.Get(long+"b") != nil {
+		t.Error("long keys are not kept, or not told apart")
 	}
 }

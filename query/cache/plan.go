@@ -3,6 +3,7 @@ package cache
 import (
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/common/model"
@@ -20,7 +21,7 @@ type Plan struct {
 	// All steps read samples from Earliest to Latest, if Stays is true.
 	Stays            bool
 	Earliest, Latest int64
-	// Ordered says that results depend on the order of series, which is that of
+	// Ordered says that limitk picks series by their order, which is that of
 	// labels as long as no selected series has a metadata label besides its name:
 	// without these two of them may become one.
 	Ordered bool
@@ -159,11 +160,12 @@ func (a *analysis) aggregate(e *parser.AggregateExpr, s scope) {
 		a.visit(e.Param, s)
 		a.parameter(e)
 	}
-	if !ordered(e.Op) || s.once {
+	// The order of series decides only the rounding of other aggregations, or their choice among equal values.
+	if e.Op != parser.LIMITK || s.once {
 		return
 	}
 	a.plan.Ordered = true
-	if !steady(e.Expr) || s.inner && !plain(e.Expr) {
+	if !keepsOrder(e.Expr, s.inner) {
 		a.failed = true
 	}
 }
@@ -198,111 +200,47 @@ func constant(expr parser.Expr) bool {
 	return false
 }
 
-// ordered reports whether the result of an aggregation depends on the order of the
-// series: through rounding, the choice among equal ones, or the sign of zero.
-func ordered(op parser.ItemType) bool {
-	switch op {
-	case parser.COUNT, parser.GROUP, parser.COUNT_VALUES, parser.LIMIT_RATIO:
-		return false
-	}
-	return true
-}
-
-// steady reports whether the series of an expression, of those that have a point
-// at a step, come in an order that does not depend on the other steps. Groups do
-// not: they come in the order in which one of their series first has a point. Nor
-// does what may merge series.
-func steady(expr parser.Expr) bool {
+// keepsOrder reports whether the series that have a point at a step come in an order
+// that does not depend on the other steps. Groups come in the order of their first
+// points, and so does what may merge series. An inner expression is that of a subquery,
+// which may have one step: there, ranking and matching order series as for an instant.
+func keepsOrder(expr parser.Expr, inner bool) bool {
 	switch e := expr.(type) {
-	case *parser.ParenExpr:
-		return steady(e.Expr)
-	case *parser.StepInvariantExpr, *parser.NumberLiteral, *parser.StringLiteral:
+	case *parser.StepInvariantExpr, *parser.StringLiteral:
 		return true
-	case *parser.UnaryExpr:
-		return steady(e.Expr)
 	case *parser.VectorSelector:
-		return named(e)
-	case *parser.MatrixSelector:
-		return steady(e.VectorSelector)
+		return slices.ContainsFunc(e.LabelMatchers, func(m *labels.Matcher) bool {
+			return m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && m.Value != ""
+		})
 	case *parser.SubqueryExpr:
-		return steady(e.Expr) && plain(e.Expr)
+		inner = true
 	case *parser.AggregateExpr:
-		return steadyAggregate(e)
+		switch e.Op {
+		case parser.TOPK, parser.BOTTOMK, parser.LIMITK, parser.LIMIT_RATIO:
+			return !inner && keepsOrder(e.Expr, inner)
+		}
+		return e.Op != parser.COUNT_VALUES && !e.Without && len(e.Grouping) == 0
 	case *parser.BinaryExpr:
-		return steadyBinary(e)
+		if e.LHS.Type() == e.RHS.Type() {
+			return !inner && (e.Op == parser.LAND || e.Op == parser.LUNLESS) && keepsOrder(e.LHS, inner)
+		}
 	case *parser.Call:
-		return steadyCall(e)
+		switch e.Func.Name {
+		case "label_replace", "label_join", "histogram_quantile", "histogram_quantiles", "histogram_fraction":
+			return false
+		case "absent", "absent_over_time":
+			return true
+		}
+		if inner && strings.HasPrefix(e.Func.Name, "sort") {
+			return false
+		}
 	}
-	return false
-}
-
-// named reports whether a selector asks for one metric name.
-func named(e *parser.VectorSelector) bool {
-	return slices.ContainsFunc(e.LabelMatchers, func(m *labels.Matcher) bool {
-		return m.Name == model.MetricNameLabel && m.Type == labels.MatchEqual && m.Value != ""
-	})
-}
-
-func steadyAggregate(e *parser.AggregateExpr) bool {
-	switch e.Op {
-	case parser.TOPK, parser.BOTTOMK, parser.LIMITK, parser.LIMIT_RATIO:
-		return steady(e.Expr)
-	case parser.COUNT_VALUES:
-		return false
-	}
-	return !e.Without && len(e.Grouping) == 0
-}
-
-func steadyBinary(e *parser.BinaryExpr) bool {
-	left, right := e.LHS.Type() == parser.ValueTypeVector, e.RHS.Type() == parser.ValueTypeVector
-	switch {
-	case left && right:
-		return (e.Op == parser.LAND || e.Op == parser.LUNLESS) && steady(e.LHS)
-	case left:
-		return steady(e.LHS)
-	case right:
-		return steady(e.RHS)
-	}
-	return true
-}
-
-func steadyCall(e *parser.Call) bool {
-	switch e.Func.Name {
-	case "label_replace", "label_join", "histogram_quantile", "histogram_quantiles", "histogram_fraction":
-		return false
-	case "absent", "absent_over_time", "scalar", "vector":
-		return true
-	}
-	for _, arg := range e.Args {
-		if t := arg.Type(); (t == parser.ValueTypeVector || t == parser.ValueTypeMatrix) && !steady(arg) {
+	for child := range parser.ChildrenIter(expr) {
+		if operand := child.(parser.Expr); operand.Type() != parser.ValueTypeScalar && !keepsOrder(operand, inner) {
 			return false
 		}
 	}
 	return true
-}
-
-// plain reports whether an expression of steps keeps the order of series also
-// where there is only one step, as a subquery may have: then the operators that
-// rank or group series order them otherwise.
-func plain(expr parser.Expr) bool {
-	simple := true
-	parser.Inspect(expr, func(node parser.Node, _ []parser.Node) error {
-		switch e := node.(type) {
-		case *parser.AggregateExpr:
-			simple = false
-		case *parser.BinaryExpr:
-			if e.LHS.Type() == parser.ValueTypeVector && e.RHS.Type() == parser.ValueTypeVector {
-				simple = false
-			}
-		case *parser.Call:
-			switch e.Func.Name {
-			case "sort", "sort_desc", "sort_by_label", "sort_by_label_desc":
-				simple = false
-			}
-		}
-		return nil
-	})
-	return simple
 }
 
 // Steps returns the first and the last of the times from first to last, ascending,

@@ -88,46 +88,57 @@ func TestWhatIsKept(t *testing.T) {
 		`info(m)`:                         false,
 		`sum(m)`:                          true,
 		`sum(rate(m[5m]))`:                true,
-		`sum({job="a"})`:                  false,
+		`sum({job="a"})`:                  true,
 		`sum({__name__="m"})`:             true,
 		`count({job="a"})`:                true,
-		`sum(sum by (a) (m))`:             false,
+		`sum(sum by (a) (m))`:             true,
 		`sum(sum(m))`:                     true,
 		`count(sum by (a) (m))`:           true,
-		`topk(5, sum by (a) (m))`:         false,
+		`topk(5, sum by (a) (m))`:         true,
 		`sum(topk(5, m))`:                 true,
 		`topk(5, m)`:                      true,
-		`sum(a * on (x) group_left b)`:    false,
+		`sum(a * on (x) group_left b)`:    true,
 		`sum(a * 2)`:                      true,
 		`sum(a and b)`:                    true,
-		`sum(a or b)`:                     false,
+		`sum(a or b)`:                     true,
 		`sum(a) / sum(b)`:                 true,
 		`sum by (x) (a) / sum by (x) (b)`: true,
-		`sum(label_replace(m, "a", "b", "c", ""))`: false,
-		`histogram_quantile(0.9, sum by (le) (m))`: true,
-		`sum(histogram_quantile(0.9, m))`:          false,
-		`max_over_time(sum(topk(2, m))[5m:1m])`:    false,
-		`max_over_time(sum(m)[5m:1m])`:             true,
-		`sum(max_over_time(topk(2, m)[5m:1m]))`:    false,
-		`topk(scalar(k), m)`:                       true,
-		`topk(scalar(k @ 10), m)`:                  false,
-		`topk(scalar(k), m @ 10)`:                  false,
-		`quantile(scalar(k), m)`:                   false,
-		`quantile(-0.5, m)`:                        true,
-		`limit_ratio(time(), m)`:                   false,
-		`timestamp(m @ 10) + m`:                    true,
-		`absent(m)`:                                true,
-		`sort(m)`:                                  true,
+		`sum(label_replace(m, "a", "b", "c", ""))`:    true,
+		`histogram_quantile(0.9, sum by (le) (m))`:    true,
+		`sum(histogram_quantile(0.9, m))`:             true,
+		`max_over_time(sum(topk(2, m))[5m:1m])`:       true,
+		`max_over_time(sum(m)[5m:1m])`:                true,
+		`sum(max_over_time(topk(2, m)[5m:1m]))`:       true,
+		`topk(scalar(k), m)`:                          true,
+		`topk(scalar(k @ 10), m)`:                     false,
+		`topk(scalar(k), m @ 10)`:                     false,
+		`quantile(scalar(k), m)`:                      false,
+		`quantile(-0.5, m)`:                           true,
+		`limit_ratio(time(), m)`:                      false,
+		`timestamp(m @ 10) + m`:                       true,
+		`absent(m)`:                                   true,
+		`limitk(2, m)`:                                true,
+		`limitk(2, -rate(m[5m]) * scalar(a or b))`:    true,
+		`limitk(2, m unless sum by (a) (m))`:          true,
+		`limitk(2, topk(5, m))`:                       true,
+		`limitk(2, {job="a"})`:                        false,
+		`limitk(2, sum by (a) (m))`:                   false,
+		`limitk(2, a or b)`:                           false,
+		`limitk(2, abs(a * b))`:                       false,
+		`limitk(2, max_over_time(m[5m:1m]))`:          true,
+		`limitk(2, max_over_time(sort(m)[5m:1m]))`:    false,
+		`max_over_time(limitk(2, topk(5, m))[5m:1m])`: false,
+		`sort(m)`: true,
 	} {
 		if p := planOf(t, text); (p != nil) != kept {
 			t.Errorf("%s: %+v", text, p)
 		}
 	}
-	if p := planOf(t, `count(m)`); p.Ordered {
-		t.Error("a count depends on the order")
+	if p := planOf(t, `sum(m)`); p.Ordered {
+		t.Error("a sum depends on the order")
 	}
-	if p := planOf(t, `count(m) + max(m)`); !p.Ordered {
-		t.Error("a sum does not depend on the order")
+	if p := planOf(t, `sum(m) + limitk(1, m)`); !p.Ordered {
+		t.Error("limitk does not depend on the order")
 	}
 }
 
