@@ -46,24 +46,10 @@ func (l *Timeline) AppendTo(times []int64) []int64 {
 	times = slices.Grow(times, l.count)[:from+l.count]
 	rest := times[from:]
 	for _, s := range slices.Backward(l.stretches) {
-		fillEven(rest[s.at:], s.first, s.every)
+		column.Rhythm{First: s.first, Every: s.every}.Fill(rest[s.at:])
 		rest = rest[:s.at]
 	}
 	return times
-}
-
-// fillEven sets times to evenly spaced ones from t on.
-func fillEven(times []int64, t, every int64) {
-	i := 0
-	for ; i+4 <= len(times); i += 4 {
-		four := times[i : i+4 : i+4]
-		four[0], four[1], four[2], four[3] = t, t+every, t+2*every, t+3*every
-		t += 4 * every
-	}
-	for ; i < len(times); i++ {
-		times[i] = t
-		t += every
-	}
 }
 
 // Decode fills values with those of a float chunk, and adds its timestamps. It gives up on

@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/prometheus/model/value"
 	"github.com/prometheus/prometheus/tsdb/chunkenc"
+
+	"github.com/varve-db/varve/chunks/column"
 )
 
 // Flushed floats with start timestamps have Prometheus's encoding XOR2. Nearly always the samples of a chunk share
@@ -83,7 +85,7 @@ func decodeXOR2(times []int64, values []float64, data []byte) bool {
 			values[i] = floatOf(r.otherSample())
 			n = 1
 		}
-		fillEven(times[i:i+n], times[i-1]+r.delta, r.delta)
+		column.Rhythm{First: times[i-1] + r.delta, Every: r.delta}.Fill(times[i : i+n])
 		i += n
 	}
 	return r.at <= r.end

@@ -1,6 +1,10 @@
 package column
 
-import "sort"
+import (
+	"sort"
+
+	"github.com/varve-db/varve/internal/vector"
+)
 
 // Rhythm is what is known of ascending timestamps without a look at them, which may be
 // far from the processor's caches: number k lies at First + k*Every or, if Late is not 0,
@@ -55,6 +59,21 @@ func (r Rhythm) Holds(k int, times []int64) bool {
 
 // At returns timestamp k of an exact rhythm.
 func (r Rhythm) At(k int) int64 { return r.First + int64(k)*r.Every }
+
+// Fill sets times to the first timestamps of an exact rhythm.
+func (r Rhythm) Fill(times []int64) {
+	i := vector.Progression(times, r.First, r.Every)
+	t, every := r.At(i), r.Every
+	for ; i+4 <= len(times); i += 4 {
+		four := times[i : i+4 : i+4]
+		four[0], four[1], four[2], four[3] = t, t+every, t+2*every, t+3*every
+		t += 4 * every
+	}
+	for ; i < len(times); i++ {
+		times[i] = t
+		t += every
+	}
+}
 
 // UpTo returns how many of times, whose rhythm r is, are not after t.
 func (r Rhythm) UpTo(t int64, times []int64) int {

@@ -5,7 +5,7 @@ import "golang.org/x/sys/cpu"
 var available = cpu.X86.HasAVX2 && cpu.X86.HasFMA
 
 // The loops take n numbers, of what they write; n is a multiple of four above 0, and of
-// eight for below, of stepsBlock for steps. Integers were beyond 2^51 if large is not 0.
+// eight for below and progression, of stepsBlock for steps. Integers were beyond 2^51 if large is not 0.
 
 //go:noescape
 func deltaOffset(dst *float64, u *uint64, n int, d *Deltas) (large uint64)
@@ -33,6 +33,9 @@ func below(values *float64, n int, limit float64) int
 
 //go:noescape
 func every(dst, values *float64, n, stride int)
+
+//go:noescape
+func progression(dst *int64, n int, four *[4]int64, step int64)
 
 //go:noescape
 func equal(values *float64, n int, bits uint64) int

@@ -13,6 +13,7 @@ func scaleFours(*float64, *int64, int, *Scale) uint64           { return 0 }
 func addCompensated(*float64, *float64, *float64, int)          {}
 func below(*float64, int, float64) int                          { return 0 }
 func every(*float64, *float64, int, int)                        {}
+func progression(*int64, int, *[4]int64, int64)                 {}
 func equal(*float64, int, uint64) int                           { return 0 }
 func growth(*float64, *int64, int, *Edges)                      {}
 func increases(*float64, *float64, *float64, int, *Windows) int { return 0 }

@@ -30,6 +30,17 @@ func Every(dst, values []float64, stride int) int {
 	return n
 }
 
+// Progression sets dst to numbers that lie step apart, from first on.
+func Progression(dst []int64, first, step int64) int {
+	n := len(dst) &^ 7
+	if !available || n == 0 {
+		return 0
+	}
+	four := [4]int64{first, first + step, first + 2*step, first + 3*step}
+	progression(&dst[0], n, &four, 4*step)
+	return n
+}
+
 // Equal counts the values with these bits.
 func Equal(values []float64, bits uint64) (n, found int) {
 	if n = len(values) &^ 3; !available || n == 0 {

@@ -78,6 +78,27 @@ loop:
 	JG      loop
 	RET
 
+// func progression(dst *int64, n int, four *[4]int64, step int64)
+TEXT ·progression(SB), NOSPLIT, $0-32
+	MOVQ         dst+0(FP), DI
+	MOVQ         n+8(FP), CX
+	MOVQ         four+16(FP), SI
+	VPBROADCASTQ step+24(FP), Y2
+	VMOVDQU      (SI), Y0
+	VPADDQ       Y2, Y0, Y1
+	VPADDQ       Y2, Y2, Y2
+
+loop:
+	VMOVDQU Y0, (DI)
+	VMOVDQU Y1, 32(DI)
+	VPADDQ  Y2, Y0, Y0
+	VPADDQ  Y2, Y1, Y1
+	ADDQ    $64, DI
+	SUBQ    $8, CX
+	JG      loop
+	VZEROUPPER
+	RET
+
 // func equal(values *float64, n int, bits uint64) int
 TEXT ·equal(SB), NOSPLIT, $0-32
 	MOVQ         values+0(FP), SI

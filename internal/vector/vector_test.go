@@ -197,6 +197,21 @@ func TestRows(t *testing.T) {
 	}
 }
 
+func TestProgression(t *testing.T) {
+	r := rand.New(rand.NewPCG(9, 9))
+	for range rounds {
+		dst, first, step := make([]int64, r.IntN(40)), int64(r.Uint64()), int64(r.Uint64())>>r.IntN(64)
+		n := Progression(dst, first, step)
+		want := make([]int64, len(dst))
+		for i := range want[:n] {
+			want[i] = first + int64(i)*step
+		}
+		if !slices.Equal(dst, want) || available && n < len(dst)&^7 {
+			t.Fatalf("%d numbers from %d by %d: %v, want %v", n, first, step, dst, want)
+		}
+	}
+}
+
 func TestWindows(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 5))
 	for range rounds {

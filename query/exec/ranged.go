@@ -218,7 +218,10 @@ func (f *rangeFunction) clean(sc *rangeScratch, from *selection, c *chunks.Colum
 	if !c.Known.Plain {
 		at = firstAbsent(c.Values)
 	}
-	if at >= 0 {
+	if at >= 0 && at == len(c.Values)-1 { // The series has ended, as a pod does. Its other samples keep their rhythm.
+		s.Samples, s.alike = window.Samples{Times: c.Times[:at], Rhythm: c.Rhythm, Values: c.Values[:at]}, 0
+		s.starts = c.Starts[:min(at, len(c.Starts))]
+	} else if at >= 0 {
 		k := &sc.compress
 		k.times, k.values, k.starts = append(k.times[:0], c.Times[:at]...), append(k.values[:0], c.Values[:at]...), k.starts[:0]
 		if len(c.Starts) > 0 {

@@ -58,8 +58,8 @@ func (c *SealedCursor) timesAround(at column.Slice) (*timesColumn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if end := uint64(at.Offset) + uint64(at.Length); end > uint64(len(times.All)) {
-		return nil, fmt.Errorf("%w: slice [%d, %d) of %d timestamps", ErrCorrupt, at.Offset, end, len(times.All))
+	if end := uint64(at.Offset) + uint64(at.Length); end > uint64(times.Len()) {
+		return nil, fmt.Errorf("%w: slice [%d, %d) of %d timestamps", ErrCorrupt, at.Offset, end, times.Len())
 	}
 	return times, nil
 }

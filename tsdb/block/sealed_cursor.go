@@ -27,6 +27,7 @@ type SealedScratch struct {
 	cell    column.CellReader
 	decoder column.Decoder
 	times   map[timesKey]*timesColumn // those for which Shared has no room
+	spelled []int64                   // timestamps that nobody keeps
 	held    int
 	cursors int
 	spare   []*sealedCell // of cursors that are closed, for the next
@@ -233,7 +234,7 @@ func (c *SealedCursor) Entries(dst []SealedEntry, ordinal uint32) ([]SealedEntry
 				c.wheel.forget()
 				return dst, err
 			}
-			from, length, n := uint64(at.Offset), uint64(at.Length), uint64(len(times.All))
+			from, length, n := uint64(at.Offset), uint64(at.Length), uint64(times.Len())
 			if length == 0 || from+length > n {
 				c.wheel.forget()
 				return dst, fmt.Errorf("%w: slice [%d, %d) of %d timestamps", ErrCorrupt, from, from+length, n)
@@ -446,7 +447,16 @@ func (c *SealedCursor) Facts() column.Facts { return c.scratch.cell.Facts() }
 
 // Starts decodes the start timestamps of an entry into dst, which is as long.
 func (c *SealedCursor) Starts(dst []int64, e *SealedEntry) error {
-	return c.scratch.enter(c.cells[e.cell]).Starts(dst, e.All, int(e.entry))
+	return c.scratch.enter(c.cells[e.cell]).Starts(dst, c.Timestamps(e), int(e.entry))
+}
+
+// Timestamps returns those of an entry. They are valid until the next use of the scratch, and must not be changed.
+func (c *SealedCursor) Timestamps(e *SealedEntry) []int64 {
+	if e.All != nil {
+		return e.All
+	}
+	c.scratch.spelled = e.AppendTo(c.scratch.spelled[:0])
+	return c.scratch.spelled
 }
 
 // Info returns what the column of an entry says about itself.
@@ -478,28 +488,41 @@ func (c *SealedCursor) timesColumn(number uint32) (*timesColumn, error) {
 	if err != nil {
 		return nil, err
 	}
-	made := &timesColumn{Times: newTimes(times)}
+	made := &timesColumn{Times: times}
 	if kept := c.table.put(number, made); kept != nil {
 		return kept, nil
 	}
 	if s.times == nil || s.held > cmp.Or(s.TimesBytes, TimesBytesMax) {
 		s.times, s.held = map[timesKey]*timesColumn{}, 0
 	}
-	s.held += 8*len(times) + scratchColumnBytes
+	s.held += 8*len(times.All) + scratchColumnBytes
 	s.times[key] = made
 	return made, nil
 }
 
-// decodeTimes reads a timestamp column from the store.
-func (c *SealedCursor) decodeTimes(number uint32) ([]int64, error) {
+// decodeTimes reads a timestamp column from the store. It leaves out evenly spaced timestamps for which the cache has no room.
+func (c *SealedCursor) decodeTimes(number uint32) (Times, error) {
 	row, err := c.times.get(c.reader, number)
 	if err != nil {
-		return nil, fmt.Errorf("read timestamp column %d: %w", number, missing(err))
+		return Times{}, fmt.Errorf("read timestamp column %d: %w", number, missing(err))
 	}
 	n, err := column.TimesLen(row, column.SamplesMax)
 	if err != nil {
-		return nil, err
+		return Times{}, err
 	}
-	times := make([]int64, n)
-	return times, c.scratch.decoder.Times(times, row, 0)
+	s := c.scratch
+	s.spelled = slices.Grow(s.spelled[:0], n)[:n]
+	if err := s.decoder.Times(s.spelled, row, 0); err != nil {
+		return Times{}, err
+	}
+	times := newTimes(s.spelled)
+	width := c.reader.generation.Flushes[0].Sealed.Slices.Width
+	isSteady := n == column.SamplesMax || int64(n+1)*times.Rhythm.Every >= width
+	short, steady := s.Shared.room()
+	if fits := short || steady && isSteady; fits || !times.Rhythm.Exact() {
+		times.All = slices.Clip(slices.Clone(times.All))
+	} else {
+		times.All = nil
+	}
+	return times, nil
 }

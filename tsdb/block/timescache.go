@@ -5,47 +5,19 @@ import (
 	"sync"
 	"sync/atomic"
 	"unsafe"
-
-	"github.com/varve-db/varve/chunks/column"
 )
 
 // TimesCache holds decoded timestamps that many queries read: the columns of
 // sealed generations, and whole series' made of several of them. Its slices never
 // change. It may be used by several goroutines.
+//
+// A pod's first and last columns are its own, so a week of pods has far more timestamps than
+// fit. Of evenly spaced ones, a cache that fills up therefore keeps only the rhythm.
 type TimesCache struct {
 	mu          sync.Mutex
 	max         int // timestamps
 	generations map[ID]*timesTable
 	held        int
-}
-
-// Times are ascending timestamps that never change.
-type Times struct {
-	All    []int64
-	Rhythm column.Rhythm
-	// First and Last are those of All, which need not be looked at for them.
-	First, Last int64
-}
-
-// At returns timestamp k.
-func (t *Times) At(k int) int64 {
-	if t.Rhythm.Exact() {
-		return t.Rhythm.At(k)
-	}
-	return t.All[k]
-}
-
-// UpTo returns how many of the timestamps are not after ms.
-func (t *Times) UpTo(ms int64) int {
-	return t.Rhythm.UpTo(ms, t.All)
-}
-
-// slice returns timestamps [from, to), of which there is one at least.
-func (t *Times) slice(from, to int) Times {
-	if to-from == len(t.All) {
-		return *t
-	}
-	return Times{All: t.All[from:to:to], Rhythm: t.Rhythm.Behind(from), First: t.At(from), Last: t.At(to - 1)}
 }
 
 // timesTable is what the cache holds of one generation: the columns by number, and
@@ -63,14 +35,15 @@ type timesColumn struct {
 	Times
 	table  *timesTable
 	number uint32
-	home   *joinedTimes // of which its own timestamps are a part, if any
+	asked  atomic.Uint32 // how often Join has lacked a join that begins with it
+	home   *joinedTimes  // of which its own timestamps are a part, if any
 	joined atomic.Pointer[joinedTimes]
 }
 
 // columnWords is for how many timestamps a column itself counts. In a flood it has only one.
 const columnWords = int(unsafe.Sizeof(timesColumn{})) / 8
 
-// joinedTimes are slices of columns one after the other.
+// joinedTimes are whole columns one after the other.
 type joinedTimes struct {
 	pieces  [][]int64
 	columns []*timesColumn // of the pieces
@@ -158,6 +131,17 @@ func (c *TimesCache) table(id ID, columns int) *timesTable {
 	return t
 }
 
+// room tells for which evenly spaced columns there is room in full: for short ones in the first quarter
+// of the cache, and for those of steady series in the first three. The last quarter is for rhythms.
+func (c *TimesCache) room() (short, steady bool) {
+	if c == nil {
+		return true, true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held <= c.max/4, c.held <= c.max/4*3
+}
+
 // admitLocked makes room for n timestamps. When the cache is full it starts anew:
 // what is in use comes back at once.
 func (c *TimesCache) admitLocked(n int) bool {
@@ -213,32 +197,73 @@ func (t *timesTable) admitLocked(n int) bool {
 	return true
 }
 
-// Join returns the timestamps of runs of one series, one after the other; there
-// is at least one. The same runs mostly give the very same slice.
-func Join(runs []*SealedEntry) Times {
+// Join returns the timestamps of runs of one series as one slice; there is at least one
+// run. The same runs mostly give the very same slice. It returns false where a copy would
+// not serve other series or later queries: the caller then joins the runs in its own scratch.
+func Join(runs []*SealedEntry) (_ Times, ok bool) {
 	first := runs[0]
 	if len(runs) == 1 {
-		return first.Times
+		return first.Times, first.All != nil
 	}
 	for j := first.column.joined.Load(); j != nil; j = j.older {
 		if j.of(runs) {
-			return j.whole
+			return j.whole, true
 		}
 	}
-	j := &joinedTimes{}
+	// A pod begins and ends at times that no other pod has, maybe within the columns of its target.
+	partial := func(run *SealedEntry) bool { return run.All == nil || len(run.All) < len(run.column.All) }
+	if slices.ContainsFunc(runs, partial) || !first.column.worthJoining() {
+		return Times{}, false
+	}
+	j, count := &joinedTimes{}, 0
 	for _, run := range runs {
 		j.pieces, j.columns = append(j.pieces, run.All), append(j.columns, run.column)
+		count += len(run.All)
 	}
 	all := neighbours(runs)
 	if all == nil {
+		j.own = count
+	}
+	if !first.table.cache.wouldKeep(j) {
+		return Times{}, false
+	}
+	if all == nil {
 		all = slices.Concat(j.pieces...)
-		j.own = len(all)
 	}
 	j.whole = newTimes(all)
 	if j.own == 0 || !first.table.cache.moveInto(j) {
 		first.column.join(j)
 	}
-	return j.whole
+	return j.whole, true
+}
+
+// replaceEvery is how many series must lack a join before a full list of joins gives up one.
+const replaceEvery = 64
+
+// worthJoining counts a series that begins with the column, and reports whether it is to get a join.
+func (column *timesColumn) worthJoining() bool {
+	asked, kept := column.asked.Add(1), 0
+	for j := column.joined.Load(); j != nil; j = j.older {
+		kept++
+	}
+	// The first one gets none: a cache that is too small drops each column before it is read again.
+	// Where many series go on differently, their joins would only replace each other.
+	return asked > 1 && (kept < joinedMax || asked%replaceEvery == 0)
+}
+
+// wouldKeep reports whether the cache has the columns of j, and room for j beside all that it holds.
+func (c *TimesCache) wouldKeep(j *joinedTimes) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return j.present(c) && (j.own == 0 || j.movable() || j.own <= min(c.max/4, c.max/4*3-c.held))
+}
+
+// movable reports whether the columns of j are in no other join.
+func (j *joinedTimes) movable() bool {
+	return !slices.ContainsFunc(j.columns, func(column *timesColumn) bool { return column.home != nil || column.joined.Load() != nil })
 }
 
 // neighbours returns the timestamps of runs as one slice, if they lie one after the
@@ -261,26 +286,18 @@ func neighbours(runs []*SealedEntry) []int64 {
 }
 
 // moveInto has the columns of j lie in it from now on, so that they take no memory of
-// their own. It does nothing and returns false if a piece is not all of its column, or
-// if one of these is in other joins.
+// their own. It does nothing and returns false if one of them is in other joins.
 func (c *TimesCache) moveInto(j *joinedTimes) bool {
-	if c == nil {
-		return false
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !j.present(c) {
+	if !j.present(c) || !j.movable() {
 		return false
-	}
-	for i, column := range j.columns {
-		if len(j.pieces[i]) != len(column.All) || column.home != nil || column.joined.Load() != nil {
-			return false
-		}
 	}
 	at := 0
 	for i, column := range j.columns {
 		to := at + len(column.All)
 		moved := &timesColumn{Times: column.Times, table: column.table, number: column.number, home: j}
+		moved.asked.Store(column.asked.Load())
 		moved.All = j.whole.All[at:to:to]
 		j.pieces[i], j.columns[i] = moved.All, moved
 		at = to
@@ -316,9 +333,6 @@ const joinedMax = 4
 // join keeps j, which begins with the column, if there is room.
 func (column *timesColumn) join(j *joinedTimes) {
 	t := column.table
-	if t.cache == nil {
-		return
-	}
 	t.cache.mu.Lock()
 	defer t.cache.mu.Unlock()
 	if j.present(t.cache) && t.admitLocked(j.own) {
@@ -384,16 +398,7 @@ func (j *joinedTimes) of(runs []*SealedEntry) bool {
 	return true
 }
 
-// sameSlice reports whether two slices, which are not empty, are the same memory.
+// sameSlice reports whether two slices are the same memory.
 func sameSlice(a, b []int64) bool {
 	return len(a) == len(b) && unsafe.SliceData(a) == unsafe.SliceData(b)
-}
-
-// newTimes describes timestamps.
-func newTimes(all []int64) Times {
-	t := Times{All: all, Rhythm: column.RhythmOf(all)}
-	if n := len(all); n > 0 {
-		t.First, t.Last = all[0], all[n-1]
-	}
-	return t
 }

@@ -39,6 +39,20 @@ func presentRuns(runs ...*SealedEntry) (present []*SealedEntry) {
 	return present
 }
 
+// joined asks for a join until the cache takes it for worth keeping. Without one it joins the runs as a reader does.
+func joined(runs []*SealedEntry) Times {
+	for range 2 * replaceEvery {
+		if whole, shared := Join(runs); shared {
+			return whole
+		}
+	}
+	var all []int64
+	for _, run := range runs {
+		all = run.AppendTo(all)
+	}
+	return newTimes(all)
+}
+
 func TestJoinKeepsTheRhythm(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -55,11 +69,14 @@ func TestJoinKeepsTheRhythm(t *testing.T) {
 	} {
 		table := NewTimesCache(1<<20).table(ID{}, 8)
 		runs := entriesOf(t, table, c.columns...)
-		whole := Join(runs)
+		whole := joined(runs)
 		if want := slices.Concat(c.columns...); !slices.Equal(whole.All, want) || whole.Rhythm != c.rhythm || whole.First != want[0] || whole.Last != want[len(want)-1] {
 			t.Errorf("%s: %+v, want %v, %+v", c.name, whole, want, c.rhythm)
 		}
-		if again := Join(presentRuns(runs...)); !sameSlice(again.All, whole.All) {
+		if rhythm := RhythmOf(runs); rhythm != c.rhythm && c.name != "single ones" {
+			t.Errorf("%s: the runs have the rhythm %+v, want %+v", c.name, rhythm, c.rhythm)
+		}
+		if again := joined(presentRuns(runs...)); !sameSlice(again.All, whole.All) {
 			t.Errorf("%s: another slice", c.name)
 		}
 		for k, at := range whole.All {
@@ -86,7 +103,7 @@ func TestJoinsOfOneColumn(t *testing.T) {
 	before := cache.Bytes()
 	var wholes [][]int64
 	for k := 1; k < len(runs); k++ {
-		wholes = append(wholes, Join(presentRuns(runs[0], runs[k])).All)
+		wholes = append(wholes, joined(presentRuns(runs[0], runs[k])).All)
 	}
 	if held := (cache.Bytes() - before) / 8; held != joinedMax*20 {
 		t.Errorf("holds %d joined timestamps, want %d", held, joinedMax*20)
@@ -95,11 +112,11 @@ func TestJoinsOfOneColumn(t *testing.T) {
 		if k > 1 && len(runs)-k > joinedMax {
 			continue
 		}
-		if !sameSlice(Join(presentRuns(runs[0], runs[k])).All, wholes[k-1]) {
+		if !sameSlice(joined(presentRuns(runs[0], runs[k])).All, wholes[k-1]) {
 			t.Errorf("join %d is not kept", k)
 		}
 	}
-	if sameSlice(Join(presentRuns(runs[0], runs[2])).All, wholes[1]) {
+	if sameSlice(joined(presentRuns(runs[0], runs[2])).All, wholes[1]) {
 		t.Error("an old join is kept")
 	}
 }
@@ -115,15 +132,15 @@ func TestJoinsGoWithAGeneration(t *testing.T) {
 			ids[i] = ID{Start: int64(2 + i), Generation: uint32(round)}
 			alone := cache.Bytes()
 			runs := slices.Concat(presentRuns(first...), entriesOf(t, cache.table(ids[i], 1), steadyTimes(int64(1000+i), 10, 50)))
-			whole := Join(runs)
-			if !sameSlice(Join(presentRuns(runs...)).All, whole.All) {
+			whole := joined(runs)
+			if !sameSlice(joined(presentRuns(runs...)).All, whole.All) {
 				t.Errorf("round %d: join %d is not kept", round, i)
 			}
 			if more := cache.Bytes() - alone; more != 8*(1+columnWords+50+i*150) {
 				t.Errorf("round %d: join %d takes %d bytes", round, i, more)
 			}
 			defer func() {
-				if held := cache.Bytes(); !slices.Equal(Join(runs).All, whole.All) || cache.Bytes() != held {
+				if held := cache.Bytes(); !slices.Equal(joined(runs).All, whole.All) || cache.Bytes() != held {
 					t.Errorf("a late reader has others, or %d bytes are held", cache.Bytes())
 				}
 			}()
@@ -147,10 +164,10 @@ func TestJoinsGoWithWhatMoves(t *testing.T) {
 	table := func(day int64) *timesTable { return cache.table(ID{Start: day}, 1) }
 	before := entriesOf(t, table(1), steadyTimes(0, 10, 100))
 	runs := slices.Concat(entriesOf(t, table(2), steadyTimes(1000, 10, 50)), entriesOf(t, table(3), steadyTimes(1500, 10, 50)))
-	Join(runs)
+	joined(runs)
 	stays := entriesOf(t, table(4), steadyTimes(3000, 10, 7))
-	Join(slices.Concat(before, stays))
-	Join(slices.Concat(presentRuns(before...), presentRuns(runs[0])))
+	joined(slices.Concat(before, stays))
+	joined(slices.Concat(presentRuns(before...), presentRuns(runs[0])))
 	cache.Forget(ID{Start: 3})
 	if held, want := cache.Bytes()/8, 3+3*columnWords+100+50+7; held != want {
 		t.Errorf("%d timestamps are held, want %d", held, want)
@@ -178,30 +195,30 @@ func TestJoinedColumnsAreHeldOnce(t *testing.T) {
 	table := cache.table(ID{}, 8)
 	old := entriesOf(t, table, steadyTimes(0, 10, 9), steadyTimes(90, 10, 5), []int64{140, 150, 170}, steadyTimes(180, 10, 4))
 	before := cache.Bytes()
-	whole := Join(old)
+	whole := joined(old)
 	runs := presentRuns(old...)
-	if runs[2].All[2] != 170 || !sameSlice(Join(runs).All, whole.All) {
+	if runs[2].All[2] != 170 || !sameSlice(joined(runs).All, whole.All) {
 		t.Errorf("%v of %v", runs[2].All, whole.All)
 	}
-	if tail := Join(runs[1:]); !sameSlice(tail.All, whole.All[9:]) || tail.First != 90 || tail.Rhythm.Exact() {
+	if tail := joined(runs[1:]); !sameSlice(tail.All, whole.All[9:]) || tail.First != 90 || tail.Rhythm.Exact() {
 		t.Errorf("the last three: %+v", tail)
 	}
-	if head := Join(runs[:2]); !sameSlice(head.All, whole.All[:14]) || head.Rhythm.Every != 10 {
+	if head := joined(runs[:2]); !sameSlice(head.All, whole.All[:14]) || head.Rhythm.Every != 10 {
 		t.Errorf("the first two: %+v", head)
 	}
 	begun := *runs[0]
 	begun.Times = begun.slice(4, 9)
-	if part := Join([]*SealedEntry{&begun, runs[1]}); !sameSlice(part.All, whole.All[4:14]) || part.First != 40 {
+	if part := joined([]*SealedEntry{&begun, runs[1]}); !slices.Equal(part.All, whole.All[4:14]) {
 		t.Errorf("from the middle of the first: %+v", part)
 	}
 	if after := cache.Bytes(); after != before {
 		t.Errorf("holds %d bytes, and %d before", after, before)
 	}
 	// Who has the columns as they were, or leaves one out, gets the same timestamps.
-	if again := Join(old); !slices.Equal(again.All, whole.All) || cache.Bytes() != before {
+	if again := joined(old); !slices.Equal(again.All, whole.All) || cache.Bytes() != before {
 		t.Errorf("%v, %d bytes", again.All, cache.Bytes())
 	}
-	if gap := Join([]*SealedEntry{runs[0], runs[2]}); !slices.Equal(gap.All, slices.Concat(runs[0].All, runs[2].All)) {
+	if gap := joined([]*SealedEntry{runs[0], runs[2]}); !slices.Equal(gap.All, slices.Concat(runs[0].All, runs[2].All)) {
 		t.Errorf("without the second: %v", gap.All)
 	}
 }
@@ -227,7 +244,7 @@ func TestJoinsTogether(t *testing.T) {
 					if r.IntN(4) > 0 {
 						runs = presentRuns(runs...)
 					}
-					if got, want := Join(runs), slices.Concat(columns[from:to]...); !slices.Equal(got.All, want) || got.First != want[0] {
+					if got, want := joined(runs), slices.Concat(columns[from:to]...); !slices.Equal(got.All, want) || got.First != want[0] {
 						t.Errorf("columns %d to %d: %v, want %v", from, to, got.All, want)
 					}
 				}
@@ -243,11 +260,11 @@ func TestTimesCacheForgets(t *testing.T) {
 		before := cache.Bytes()
 		runs := entriesOf(t, cache.table(ID{Generation: generation}, 8), steadyTimes(0, 10, 9), steadyTimes(90, 10, 5), steadyTimes(140, 10, 5))
 		for k := range runs { // a join of its own, and those that stay
-			Join(presentRuns(runs[k:]...))
+			joined(presentRuns(runs[k:]...))
 		}
 		begun := *runs[0]
 		begun.Times = begun.slice(4, 9)
-		Join([]*SealedEntry{&begun, presentRuns(runs[2])[0]})
+		joined([]*SealedEntry{&begun, presentRuns(runs[2])[0]})
 		return cache.Bytes() - before
 	}
 	first, second := fill(1), fill(2)
@@ -304,5 +321,28 @@ func TestTimesCacheCountsAnew(t *testing.T) {
 	}
 	if n := c.Bytes(); n != 0 {
 		t.Errorf("an empty cache holds %d bytes", n)
+	}
+}
+
+// TestOnlyJoinsThatPayAreKept has runs that a reader has to join itself.
+func TestOnlyJoinsThatPayAreKept(t *testing.T) {
+	cache := NewTimesCache(8 * 1000)
+	runs := entriesOf(t, cache.table(ID{}, 4), steadyTimes(0, 10, 150), steadyTimes(1500, 10, 150), steadyTimes(3000, 10, 150))
+	if _, shared := Join(runs[:2]); shared {
+		t.Error("columns that were read once are joined")
+	}
+	if _, shared := Join(runs[:2]); !shared {
+		t.Error("steady series get no join")
+	}
+	runs = presentRuns(runs...)
+	begun, held := *runs[1], cache.Bytes()
+	begun.Times = begun.slice(4, 150)
+	for range 2 * replaceEvery {
+		if _, shared := Join([]*SealedEntry{&begun, runs[2]}); shared {
+			t.Fatal("a series that begins within a column gets a join")
+		}
+		if _, shared := Join(runs); shared || cache.Bytes() != held {
+			t.Fatalf("a join without room is made, and leaves %d bytes of %d", cache.Bytes(), held)
+		}
 	}
 }

@@ -80,6 +80,7 @@ func (s *ColumnSet) Reader() *ColumnReader {
 	}
 	r.scratch.Shared, r.scratch.Few = s.q.storage.Times, len(s.entries) <= fewSeries
 	r.scratch.TimesBytes = s.q.storage.ownTimesBytes()
+	r.times.scratch, r.times.spare = r.timesScratch[0], r.timesScratch[1]
 	r.times.alike = columnReaders.Add(1) << 32
 	return r
 }
@@ -124,6 +125,8 @@ type columnMemory struct {
 	chunkScratch []int64
 	// spelledLine is what sharedTimes.spelled was made of.
 	spelledLine chunkTimes
+	// timesScratch is the memory of sharedTimes between two readers.
+	timesScratch [2][]int64
 
 	values     []float64
 	starts     []int64
@@ -228,6 +231,7 @@ func (r *ColumnReader) Close() {
 	}
 	m.head.Records, m.head.GaveRecords = false, false
 	m.loaded, m.timeline.sealed, m.spelledLine.sealed = -1, nil, nil
+	m.timesScratch = [2][]int64{r.times.scratch[:0], r.times.spare[:0]}
 	m.sealed.Reset()
 	m.scratch.Reset()
 	m.histograms.samples = r.out.Histograms[:0]

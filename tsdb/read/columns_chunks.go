@@ -1,60 +1,71 @@
 package read
 
 import (
-	"unsafe"
+	"slices"
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
+	"github.com/varve-db/varve/tsdb/block"
 )
 
 // chunkTimes are the timestamps of a series that has float chunks around its sealed runs.
 // Without sealed times, or with evenly spaced ones, before has all.
 type chunkTimes struct {
 	before, behind chunks.Timeline
-	sealed         []int64
+	sealed         []block.Times // of each run
 }
 
 func (c *chunkTimes) equal(other *chunkTimes) bool {
-	return len(c.sealed) == len(other.sealed) && unsafe.SliceData(c.sealed) == unsafe.SliceData(other.sealed) &&
-		c.behind.Equal(&other.behind) && c.before.Equal(&other.before)
+	same := func(a, b block.Times) bool { return a.Same(&b) }
+	return c.before.Equal(&other.before) && c.behind.Equal(&other.behind) && slices.EqualFunc(c.sealed, other.sealed, same)
 }
 
 // jitterPause is for how many series no timeline is tried after one has failed.
 const jitterPause = 16
 
-// decodeAround decodes the chunks before and behind the sealed sources [from, to), whose
-// times out has. The chunks' times join those, and their values go to their places.
-func (r *ColumnReader) decodeAround(total, from, to int) (at int, err error) {
-	if r.jitter == 0 && !r.decodePunctual(from, to) {
+// joinTimes gives out the timestamps of all sources, of which [from, to) are the sealed runs. It decodes the
+// chunks before and behind those, whose values go to their places. Only steady series that are wholly sealed
+// get a slice that all readers share. The others are joined in the scratch, once for neighbours with equal times.
+func (r *ColumnReader) joinTimes(total, from, to int) (at int, err error) {
+	onlyRuns := to-from == len(r.sources)
+	if onlyRuns {
+		if times, shared := block.Join(r.runs); shared {
+			r.out.Times, r.out.Rhythm = times.All, times.Rhythm
+			return 0, nil
+		}
+	}
+	r.out.Rhythm = block.RhythmOf(r.runs)
+	if r.jitter == 0 || onlyRuns {
+		if r.decodePunctual(from, to) {
+			r.spellTimes(total)
+			return 0, nil
+		}
 		r.jitter = jitterPause
 	}
-	if r.jitter == 0 {
-		r.spellTimes(total)
-		return 0, nil
-	}
 	r.jitter--
-	times, before := r.times.buffer(total), 0
+	times, before, behind := r.times.buffer(total), 0, 0
 	for at = range r.sources {
 		if at == from {
-			before, times = len(times), append(times, r.out.Times...)
+			before = len(times)
 		}
-		if s := &r.sources[at]; at < from || at >= to {
-			if times, _, err = s.AppendFloats(times, r.values[:len(times)]); err != nil {
-				return at, err
-			}
+		if s := &r.sources[at]; at >= from && at < to {
+			times = r.runs[at-from].AppendTo(times)
+			behind = len(times)
+		} else if times, _, err = s.AppendFloats(times, r.values[:len(times)]); err != nil {
+			return at, err
 		}
 	}
-	r.setTimes(times, before)
+	r.setTimes(times, before, behind)
 	return 0, nil
 }
 
-// decodePunctual decodes the values of the chunks, and describes their times in r.timeline.
+// decodePunctual decodes the values of the chunks, and describes all times in r.timeline. out has the rhythm of the runs.
 func (r *ColumnReader) decodePunctual(from, to int) bool {
 	c := &r.timeline
 	c.before.Reset()
 	c.behind.Reset()
-	c.sealed = nil
-	values, line := r.values, &c.before
+	c.sealed = c.sealed[:0]
+	values, line, rhythm := r.values, &c.before, r.out.Rhythm
 	for at := range r.sources {
 		s := &r.sources[at]
 		switch {
@@ -62,11 +73,11 @@ func (r *ColumnReader) decodePunctual(from, to int) bool {
 			if !r.decodeOnto(line, values[:s.Count], s) {
 				return false
 			}
-		case at > from:
-		case r.out.Rhythm.Exact():
-			line.AddEven(r.out.Rhythm, len(r.out.Times))
+		case rhythm.Exact():
+			line.AddEven(rhythm, s.Count)
+			rhythm = rhythm.Behind(s.Count)
 		default:
-			c.sealed, line = r.out.Times, &c.behind
+			c.sealed, line = append(c.sealed, r.runs[at-from].Times), &c.behind
 		}
 		values = values[s.Count:]
 	}
@@ -92,9 +103,13 @@ func (r *ColumnReader) spellTimes(total int) {
 	}
 	times := c.before.AppendTo(s.buffer(total))
 	before := len(times)
-	times = c.behind.AppendTo(append(times, c.sealed...))
-	if c.sealed != nil {
-		r.setTimes(times, before)
+	for i := range c.sealed {
+		times = c.sealed[i].AppendTo(times)
+	}
+	behind := len(times)
+	times = c.behind.AppendTo(times)
+	if len(c.sealed) > 0 {
+		r.setTimes(times, before, behind)
 	} else if s.scratch, r.out.Times, r.out.Rhythm = times, times, c.before.Rhythm(); !r.out.Rhythm.Exact() {
 		r.out.Rhythm = column.RhythmOf(times)
 	}
@@ -102,10 +117,10 @@ func (r *ColumnReader) spellTimes(total int) {
 	r.timeline, r.spelledLine = r.spelledLine, r.timeline
 }
 
-// setTimes gives out times, which lie in the scratch. They have the sealed times of out from
-// position before on.
-func (r *ColumnReader) setTimes(times []int64, before int) {
-	rhythm, behind := r.out.Rhythm.Behind(-before), before+len(r.out.Times)
+// setTimes gives out times, which lie in the scratch. Those at [before, behind) are sealed,
+// and out has their rhythm.
+func (r *ColumnReader) setTimes(times []int64, before, behind int) {
+	rhythm := r.out.Rhythm.Behind(-before)
 	if !rhythm.Holds(0, times[:before]) || !rhythm.Holds(behind, times[behind:]) {
 		rhythm = column.RhythmOf(times)
 	}

@@ -162,7 +162,7 @@ func (r *ColumnReader) collectSealed(e *entry) error {
 			s.reader = int(row.reader)
 			s.sealed = at
 			s.Encoding = chunks.EncColumns
-			s.Count = len(times.All)
+			s.Count = times.Len()
 			s.MinTime = times.First
 			s.MaxTime = times.Last
 			position++

@@ -5,7 +5,6 @@ import (
 
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
-	"github.com/varve-db/varve/tsdb/block"
 )
 
 // overlapping returns how many sources from number from on overlap each other.
@@ -65,18 +64,11 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 		return 0, nil
 	}
 	r.runs = r.runs[:0]
-	var times block.Times
-	if from < to {
-		for i := from; i < to; i++ {
-			r.runs = append(r.runs, &r.entries[r.sources[i].sealed])
-		}
-		times = block.Join(r.runs)
+	for i := from; i < to; i++ {
+		r.runs = append(r.runs, &r.entries[r.sources[i].sealed])
 	}
-	sealed := to-from == len(r.sources)
-	if out.Times, out.Rhythm = times.All, times.Rhythm; !sealed {
-		if at, err = r.decodeAround(total, from, to); err != nil {
-			return at, err
-		}
+	if at, err = r.joinTimes(total, from, to); err != nil {
+		return at, err
 	}
 	inScratch, part := r.times.inScratch(out.Times), column.Part{To: total}
 	if r.sources[0].MinTime < r.mint || r.sources[len(r.sources)-1].MaxTime > r.set.maxt {
@@ -317,7 +309,7 @@ func (r *ColumnReader) appendSealed(s *source) error {
 	e, out := &r.entries[s.sealed], &r.out
 	c := r.cursors[s.reader]
 	n := len(out.Values)
-	values := slices.Grow(out.Values, len(e.All))[:n+len(e.All)]
+	values := slices.Grow(out.Values, e.Len())[:n+e.Len()]
 	if err := c.Values(values[n:], e); err != nil {
 		return err
 	}
@@ -330,7 +322,7 @@ func (r *ColumnReader) appendSealed(s *source) error {
 		out.Starts = starts[:len(values)]
 	}
 	out.Values = values
-	out.Times = append(out.Times, e.All...)
+	out.Times = e.AppendTo(out.Times)
 	r.gatherer.Pass()
 	return nil
 }
@@ -338,18 +330,21 @@ func (r *ColumnReader) appendSealed(s *source) error {
 // materialize decodes a run of sealed floats into memory of its own.
 func (r *ColumnReader) materialize(s *source) error {
 	e := &r.entries[s.sealed]
-	values := make([]float64, len(e.All))
+	values := make([]float64, e.Len())
 	if err := r.cursors[s.reader].Values(values, e); err != nil {
 		return err
 	}
 	var starts []int64
 	if e.HasStarts {
-		starts = make([]int64, len(e.All))
+		starts = make([]int64, e.Len())
 		if err := r.cursors[s.reader].Starts(starts, e); err != nil {
 			return err
 		}
 	}
 	s.Times, s.Values, s.Starts = e.All, values, starts
+	if e.All == nil {
+		s.Times = e.AppendTo(nil)
+	}
 	return nil
 }
 

@@ -146,7 +146,7 @@ func (r *ColumnReader) lastOfSealed(reader int, row *rowPlace, n *newest) error 
 		if e.First > n.to || !n.wants(e.Last) {
 			continue
 		}
-		if err := r.chargeBytes(int64(len(e.All)) * 8); err != nil {
+		if err := r.chargeBytes(int64(e.Len()) * 8); err != nil {
 			return err
 		}
 		t, bits, ok, err := r.lastOfEntry(c, e, n)
@@ -173,16 +173,16 @@ func (r *ColumnReader) lastOfEntry(c *block.SealedCursor, e *block.SealedEntry, 
 		return 0, 0, false, nil
 	}
 	const few = 16 // values that are decoded at once
-	if len(e.All) > few {
+	if e.Len() > few {
 		info, err := c.Info(e)
 		if err != nil {
 			return 0, 0, false, err
 		}
-		if bits, ok := knownBits(info, at, len(e.All)); ok {
+		if bits, ok := knownBits(info, at, e.Len()); ok {
 			return t, bits, true, nil
 		}
 	}
-	r.values = slices.Grow(r.values[:0], len(e.All))[:len(e.All)]
+	r.values = slices.Grow(r.values[:0], e.Len())[:e.Len()]
 	if err := c.PartOf(r.values, e, column.Part{From: at, To: at + 1}); err != nil {
 		return 0, 0, false, err
 	}

@@ -133,12 +133,12 @@ func (r *ColumnReader) makeSummary(place rowPlace, kind chunks.SummaryKind) erro
 	s.made.Reset(kind)
 	for k := range r.entries {
 		e := &r.entries[k]
-		r.values = slices.Grow(r.values[:0], len(e.All))[:len(e.All)]
-		if err := c.PartOf(r.values, e, column.Part{To: len(e.All), Sieve: s.made.Sieve()}); err != nil {
+		r.values = slices.Grow(r.values[:0], e.Len())[:e.Len()]
+		if err := c.PartOf(r.values, e, column.Part{To: e.Len(), Sieve: s.made.Sieve()}); err != nil {
 			return err
 		}
-		s.made.Add(e.All, r.values, c.Facts())
-		s.decoded += len(e.All)
+		s.made.Add(c.Timestamps(e), r.values, c.Facts())
+		s.decoded += e.Len()
 	}
 	return nil
 }
