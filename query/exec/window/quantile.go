@@ -55,17 +55,23 @@ func quantiles(dst []float64, s Samples, b *Bounds, params [][]float64, scratch 
 			dst[i] = Absent
 			continue
 		}
-		if moves {
-			o.move(s.Values, from, to)
-		} else {
+		switch {
+		case !moves:
 			o.sort(s.Values[from:to])
+		case to-from > selectMin && isFar(o.from, o.to, from, to) && (i+1 == len(b.To) || isFar(from, to, b.From[i+1], b.To[i+1])):
+			// No other window gains by the order of this one, as at an instant.
+			o.reset()
+			o.values = append(o.values, s.Values[from:to]...)
+			selectPair(o.values, int(params[0][i]*float64(to-from-1)))
+		default:
+			o.move(s.Values, from, to)
 		}
 		dst[i] = quantile(o.values, params[0][i])
 	}
 	return true
 }
 
-// quantile interpolates between values, which are in order.
+// quantile interpolates between the two values at its rank, which are where their order puts them.
 func quantile(values []float64, q float64) float64 {
 	n := float64(len(values))
 	rank := q * (n - 1)
@@ -89,13 +95,18 @@ func (o *ordered) sort(values []float64) {
 
 // move goes on to samples [from, to) of values; neither end moves back.
 func (o *ordered) move(values []float64, from, to int32) {
-	if leave := from - o.from; from >= o.to || 2*(leave+to-o.to) > to-from {
+	if isFar(o.from, o.to, from, to) {
 		o.values = append(o.values[:0], values[from:to]...)
 		slices.Sort(o.values)
 	} else {
 		o.exchange(values[o.from:from], values[o.to:to])
 	}
 	o.from, o.to = from, to
+}
+
+// isFar reports whether a window has so little of the one before that it is sorted anew.
+func isFar(fromBefore, toBefore, from, to int32) bool {
+	return from >= toBefore || 2*(from-fromBefore+to-toBefore) > to-from
 }
 
 // exchange takes out some values and puts in others.
