@@ -13,9 +13,8 @@ import (
 type signatures struct {
 	on    bool
 	names []string // sorted
-	known map[string]int
+	known keyTable
 	buf   []byte
-	keys  labelMaker
 }
 
 func newSignatures(m *parser.VectorMatching) *signatures {
@@ -43,30 +42,20 @@ func (s *signatures) key(ls labels.Labels) []byte {
 
 // find returns the group of a series, -1 if no series of it is known.
 func (s *signatures) find(ls labels.Labels) int {
-	if group, ok := s.known[string(s.key(ls))]; ok {
-		return group
+	if s.count() == 0 { // as for a metric that does not exist
+		return -1
 	}
-	return -1
+	return s.known.find(s.key(ls))
 }
 
 // expect makes room for the groups of n series, if there are no groups yet.
-func (s *signatures) expect(n int) {
-	if s.known == nil {
-		s.known = make(map[string]int, min(n, 4*rowsAtFirst))
-	}
-}
+func (s *signatures) expect(n int) { s.known.expect(n) }
 
 // add returns the group of a series, a new one if none is known.
-func (s *signatures) add(ls labels.Labels) int {
-	key := s.key(ls)
-	group, ok := s.known[string(key)]
-	if !ok {
-		group = len(s.known)
-		s.expect(1)
-		s.known[s.keys.keep(key)] = group
-	}
-	return group
-}
+func (s *signatures) add(ls labels.Labels) int { return s.known.add(s.key(ls)) }
+
+// count returns the number of groups.
+func (s *signatures) count() int { return len(s.known.ends) }
 
 // addAll returns the groups of series.
 func (s *signatures) addAll(series []Series) []int {

@@ -46,7 +46,7 @@ func (x *intersection) Series(ctx context.Context) ([]Series, error) {
 	groups := newSignatures(x.matching)
 	x.right = groups.addAll(right)
 	x.left = groups.findAll(left)
-	x.groups = len(groups.known)
+	x.groups = groups.count()
 	if x.unless {
 		return left, nil
 	}
@@ -130,16 +130,20 @@ func (u *union) Series(ctx context.Context) ([]Series, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(right) == 0 { // as for a metric that does not exist: nothing has to match
+		u.left, u.masks, u.shared = make([]int, len(left)), []presence{nil}, []bool{false}
+		return left, nil
+	}
 	groups := newSignatures(u.matching)
 	u.left = groups.addAll(left)
 	u.right = groups.findAll(right)
-	u.masks, u.shared = make([]presence, len(groups.known)), make([]bool, len(groups.known))
+	u.masks, u.shared = make([]presence, groups.count()), make([]bool, groups.count())
 	for _, group := range u.right {
 		if group >= 0 {
 			u.masks[group] = presence{}
 		}
 	}
-	seen := make([]bool, len(groups.known))
+	seen := make([]bool, groups.count())
 	for _, group := range u.left {
 		u.shared[group], seen[group] = seen[group], true
 	}

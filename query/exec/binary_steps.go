@@ -104,7 +104,7 @@ func newStepJoin(j *join, many, one *Matrix) *stepJoin {
 		recent: make([]recentPair, len(many.Series)),
 		result: &Matrix{Grid: j.grid, Rows: make([]packedRow, 0, room)},
 	}
-	s.right, s.matched = make([]oneAt, len(groups.known)), make([]int, len(groups.known))
+	s.right, s.matched = make([]oneAt, groups.count()), make([]int, groups.count())
 	for i := range s.recent {
 		s.recent[i].one = fillerSeries - 1
 	}
