@@ -84,7 +84,7 @@ func (v *kubernetesView) rows(name string, minute float64, labels ...string) []s
 	for i, cluster := range []string{"", "sent"} {
 		query := strings.NewReplacer(
 			"$__range_s", "3600", "$__range", "1h", "$__window", "5m", "$__interval", "1m", "$cluster", cluster,
-			"$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
+			"$__auto_30_600", "10m", "${pods:pipe}", v.menus["pods"], "$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
 		).Replace(v.queries[name][i])
 		form := url.Values{"query": {query}, "time": {strconv.FormatInt(troubleBegins.Unix()+int64(60*minute), 10)}}
 		a := v.node.do("POST", "/api/v1/query", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
@@ -126,6 +126,7 @@ const brokenNow = ": Broken at the end of the range: Pods"
 func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 	v := startWithKubernetes(t)
 	v.menus = map[string]string{"workload": "cart", "pod": "cart-696998c6bb-cb556"}
+	v.wantNamedPods()
 	v.wantTroubles()
 	v.wantResources()
 	v.wantRollouts()
@@ -140,6 +141,36 @@ func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 	v.want("pod: Containers: Memory limit", 16, "container", "app 33554432")
 	v.want("workload: Pods: Restarts", 16, "pod",
 		"cart-58d6bb9f4c-gqtb4 0, cart-58d6bb9f4c-m2rg5 0, cart-696998c6bb-cb556 7, cart-696998c6bb-hgvkp 6")
+}
+
+// wantNamedPods checks that the list of a node's pods changes no result of its page, and keeps that list for the other checks.
+func (v *kubernetesView) wantNamedPods() {
+	const minute = 16
+	pods := strings.ReplaceAll(strings.Join(v.rows("node: menu pods", minute, "pod"), "|"), " 1", "")
+	if !strings.Contains(pods, "|cart-696998c6bb-cb556|") {
+		v.t.Errorf("the pods of the node lack one that is gone: %s", pods)
+	}
+	for name := range v.queries {
+		if !strings.HasPrefix(name, "node: ") {
+			continue
+		}
+		v.menus["pods"] = ".*"
+		all := v.rows(name, minute, "namespace", "pod")
+		v.menus["pods"] = pods
+		v.want(name, minute, "namespace pod", strings.Join(all, ", "))
+	}
+}
+
+func TestANodeWithManyPodsNamesNone(t *testing.T) {
+	v := newKubernetesView(t)
+	var lines strings.Builder
+	for pod := range 751 {
+		for _, cluster := range []string{"", "sent"} {
+			fmt.Fprintf(&lines, "kube_pod_info{cluster=%q,node=\"node\",pod=\"job-%d\"} 1 %d\n", cluster, pod, troubleBegins.UnixMilli())
+		}
+	}
+	v.node.do("POST", "/api/v1/import/prometheus", lines.String()).want(t, "the pods", 204, "")
+	v.want("node: menu pods", 1, "pod", ".* 751")
 }
 
 func (v *kubernetesView) wantTroubles() {

@@ -53,6 +53,17 @@ export function workloads(level: Level, read: Read): string {
 ))`
 }
 
+// podsNamedMax keeps a query that names the pods five times within the server's limit of 256 KiB.
+const podsNamedMax = 750
+
+// podsOfNode gives the values of the hidden variable $pods: the pods that the chosen node had in the range, or just before it, where a
+// graph's first step may lie. For more pods than a query can name, it gives a pattern that matches all.
+export function podsOfNode(): string {
+  const info = selectorFor('node')('kube_pod_info', 'node="$node"')
+  const names = `group by (pod) (last_over_time(${info}[$__range]) or last_over_time(${info}[$__auto_30_600] offset $__range))`
+  return `${withLabel(`count(${names}) > ${podsNamedMax}`, 'pod', '.*')}\nor on () ${names}`
+}
+
 export type Resource = 'cpu' | 'memory'
 export type Pods = ReturnType<typeof podsOf>
 
@@ -65,9 +76,12 @@ export function podsOf(level: Level, has: Cadvisor) {
   const select = selectorFor(level)
   // withInit selects kube_pod_container_NAME together with kube_pod_init_container_NAME.
   const withInit = (name: string, ...more: string[]) => select('', `__name__=~"kube_pod_(init_)?container_${name}"`, ...more)
+  // named spares a node's page the series of all other pods, where it reads the whole range. It changes no result: only and the label
+  // node still decide, since another namespace may have a pod of the same name.
+  const named = level === 'node' ? ['pod=~"${pods:pipe}"'] : []
   // cadvisor selects a metric of cAdvisor for the containers. It leaves out the pod's total (container="") and the sandbox
   // (container="POD"), which would count twice. Where there are no series for containers, it takes the total.
-  const ofNode = level === 'node' && has.node ? ['node="$node"'] : []
+  const ofNode = level === 'node' && has.node ? ['node="$node"'] : named
   const cadvisor = (metric: string) => select(metric, has.container ? 'container!~"POD|"' : 'container=""', ...(level === 'pod' ? [] : ['pod!=""']), ...ofNode)
 
   // only limits an expression to the pods of the chosen workload or node. That takes a join, because few series name their workload or
@@ -77,7 +91,7 @@ export function podsOf(level: Level, has: Cadvisor) {
     return level === 'workload' ? `(${expr})\nand ${onPod} (${ofChosenWorkload(workloads(level, read))})` : expr
   }
 
-  const phase = (pattern: string) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`)} == 1`
+  const phase = (pattern: string, ...more: string[]) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`, ...more)} == 1`
   const finished = phase('Succeeded|Failed')
   const unfinished = `group ${byPod} (${phase('Pending|Running')})`
   // A pod that is not scheduled yet has no condition Ready, so the phase Pending also counts as not ready.
@@ -95,29 +109,30 @@ export function podsOf(level: Level, has: Cadvisor) {
   function held(what: 'requests' | 'limits', resource: Resource, by = byContainer): string {
     const nodes = { cluster: ['node!=""'], namespace: ['node!=""'], workload: [], pod: [], node: ['node="$node"'] }[level]
     const of = (kind: string) => select(`kube_pod_${kind}_resource_${what}`, `resource="${resource}"`, ...nodes)
-    const sidecars = `${of('init_container')} and on (namespace, pod, container) ${select('kube_pod_init_container_status_running')} == 1`
-    return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${finished}`
+    const sidecars = `${of('init_container')} and on (namespace, pod, container) ${select('kube_pod_init_container_status_running', ...named)} == 1`
+    return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${phase('Succeeded|Failed', ...named)}`
   }
 
   // restarts, below, counts the restarts within a window: the counter's highest value minus its value before the window. That gives
   // whole numbers, also across a restart of kube-state-metrics. increase() would do neither. The label uid keeps the pods of a
   // StatefulSet apart, which reuse their names.
-  const counters = withInit('status_restarts_total')
+  const counters = withInit('status_restarts_total', ...named)
   const count = (extreme: 'min' | 'max', expr: string) => `${extreme} by (namespace, pod, uid, container) (${expr})`
-  const highest = (window: string) => count('max', `max_over_time(${counters}[${window}])`)
-  const lowest = (window: string) => count('min', `min_over_time(${counters}[${window}])`)
+  const highest = (window: string, selector = counters) => count('max', `max_over_time(${selector}[${window}])`)
+  const lowest = (window: string, selector = counters) => count('min', `min_over_time(${selector}[${window}])`)
   const before = (window: string) => count('min', `${counters} offset ${window}`)
   const restarts = (window: string) => `${highest(window)}\n- (${before(window)} or ${lowest(window)})`
   // recentRestarts is cheaper, and misses a restart before the first sample of its window.
-  const recentRestarts = (window: string) => `${highest(window)}\n- ${lowest(window)}`
+  const allCounters = withInit('status_restarts_total')
+  const recentRestarts = (window: string) => `${highest(window, allCounters)}\n- ${lowest(window, allCounters)}`
 
   // restartsInRange counts over the dashboard's whole range. A young pod, created within the range, counts from 0, because it may have
   // restarted before its first scrape.
-  const young = `last_over_time(${select('kube_pod_created')}[$__range]) > time() - $__range_s`
+  const young = `last_over_time(${select('kube_pod_created', ...named)}[$__range]) > time() - $__range_s`
   const restartsInRange = `${highest('$__range')}
 - (${before('$__range')} or ${lowest('$__range')} * 0 and on (namespace, pod, uid) ${young} or ${lowest('$__range')})`
 
-  return { level, has, select, withInit, cadvisor, only, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
+  return { level, has, select, withInit, cadvisor, only, named, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
 }
 
 // rollouts is the expression from which the graphs get their marks for rollouts. It has a series only at the step after a workload has
