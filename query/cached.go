@@ -29,6 +29,7 @@ type results struct {
 	shared  *sharedReads
 	costMin time.Duration
 	metrics *resultMetrics
+	flights flights
 
 	mu      sync.Mutex
 	sources map[cache.Changes]int // numbers of the storages, for the keys
@@ -154,6 +155,7 @@ const stepsMin = 2
 func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Annotations, error) {
 	w := &watched{Querier: k.view, ordered: k.plan.Ordered}
 	k.view = w
+	asked := k.key // as awaitEqual knows it, without a view
 	if k.windows != nil {
 		k.windows = watchedWindows{k.windows, w}
 		k.key += " " + k.resolved + k.engine.coarsest(k.request).String()
@@ -175,6 +177,8 @@ func (k *keptResult) answer(ctx context.Context) (parser.Value, annotations.Anno
 		k.budget.reset()
 	}
 	k.results.metrics.misses.Inc()
+	end := k.flights.begin(asked, k.grid)
+	defer func() { end(errors.Is(ctx.Err(), context.Canceled)) }()
 	return k.whole(ctx, w, earliest)
 }
 

@@ -9,7 +9,7 @@ import (
 
 // resultMetrics count what is kept of results, and what that saves.
 type resultMetrics struct {
-	hits, misses, unsuited, reused, computed prometheus.Counter
+	hits, misses, unsuited, waits, reused, computed prometheus.Counter
 }
 
 func newResultMetrics(registerer prometheus.Registerer, c *cache.Cache) *resultMetrics {
@@ -19,6 +19,7 @@ func newResultMetrics(registerer prometheus.Registerer, c *cache.Cache) *resultM
 		misses: with.Counter("misses_total", "Range queries of which no kept result was of use."),
 		unsuited: with.Counter("unsuited_total",
 			"Range queries whose results are not kept, as a step's result may depend on the other steps."),
+		waits:    with.Counter("waits_total", "Times that a range query waited for the result of an equal one."),
 		reused:   with.Counter("reused_steps_total", "Steps of range queries that were read from kept results."),
 		computed: with.Counter("computed_steps_total", "Steps of range queries that were computed because no kept result had them."),
 	}

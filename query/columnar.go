@@ -54,6 +54,9 @@ func (e *Engine) columnar(ctx context.Context, from Columnar, r Request, query p
 		timers: done.Timers, samples: done.Samples, grid: gridOf(statement),
 	}
 	kept := e.results.of(v) // before there is a view
+	if err := kept.awaitEqual(ctx); err != nil {
+		return nil, err
+	}
 	preparing := v.timers.GetTimer(stats.QueryPreparationTime).Start()
 	err := v.open(ctx)
 	preparing.Stop()
