@@ -72,4 +72,4 @@ async function download(s) {
   s.check(preview.includes('debug_seconds'), `the dry run of the file says: ${preview}`)
 }
 
-export const policy = (s) => withServer(s, { flags: () => ['--web.enable-admin-api'] }, [download])
+export const policy = (s) => withServer(s, { flags: () => ['--web.enable-admin-api', '--self-scrape.interval=0s'] }, [download])
