@@ -62,7 +62,7 @@ func noLeaderJob(b *base, alerts *alerting, outages *outage.Watch, keeper *gaps.
 	}}
 }
 
-// recordVacancies checks each second whether this node's election has ended a period without a leader. It records that
+// recordVacancies checks each second whether this node leads after a period without a leader. It records that
 // period as a gap. Without scrape jobs it records nothing, because clients that push samples send them again.
 func recordVacancies(ctx context.Context, b *base, keeper *gaps.Keeper) {
 	for sleep.For(ctx, time.Second) {

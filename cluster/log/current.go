@@ -18,7 +18,8 @@ import (
 // This needs no leader and no clock of another node. A frame that is late only makes the data look older.
 
 const (
-	// tagEcho begins the echo at the end of a report: tag u8 | stamp | seen | last, as uvarint.
+	// tagEcho begins the echo at the end of a report: tag u8 | stamp | seen | last | accounted, as uvarint.
+	// Release 0.9.0 neither sends nor reads accounted.
 	tagEcho byte = 1
 	// echoesMax bounds the echoes of one member that wait for entries. A further one replaces the newest.
 	echoesMax = 64
@@ -29,6 +30,8 @@ type echo struct {
 	stamp uint64 // of the sender
 	seen  uint64 // the receiver's newest stamp that the sender has
 	last  uint64 // of the sender's log
+	// accounted is 1 plus the age of the sender's currency.accounted in milliseconds; 0: it does not say.
+	accounted uint64
 }
 
 func (e echo) append(b []byte) []byte {
@@ -36,7 +39,7 @@ func (e echo) append(b []byte) []byte {
 		return b
 	}
 	b = append(b, tagEcho)
-	for _, v := range []uint64{e.stamp, e.seen, e.last} {
+	for _, v := range []uint64{e.stamp, e.seen, e.last, e.accounted} {
 		b = binary.AppendUvarint(b, v)
 	}
 	return b
@@ -49,6 +52,9 @@ func decodeEcho(rest []byte) echo {
 	e := echo{stamp: in.Uvarint(), seen: in.Uvarint(), last: in.Uvarint()}
 	if tag != tagEcho || in.Bad() {
 		return echo{}
+	}
+	if accounted := in.Uvarint(); !in.Bad() {
+		e.accounted = accounted
 	}
 	return e
 }
@@ -63,6 +69,10 @@ type currency struct {
 	members   *members
 	floor     uint64 // A majority of members counts once the entry that made them members is applied.
 	at        time.Time
+
+	// accounted is the time up to which some member has heard a majority, or has recorded that nobody did.
+	// Resumed is when this member saw at jump ahead of accounted. See vacancy.go.
+	accounted, resumed time.Time
 }
 
 // witness is what one member has echoed.
@@ -83,10 +93,18 @@ func (c *currency) stamp(now time.Time) uint64 {
 	return c.base + uint64(max(now.Sub(c.began).Milliseconds(), 0))
 }
 
+func (c *currency) timeOf(stamp uint64) time.Time {
+	return c.began.Add(time.Duration(stamp-c.base) * time.Millisecond)
+}
+
 // hear takes the echo of a member.
 func (c *currency) hear(from uint64, e echo, now time.Time) {
 	if c.witnesses == nil || e.seen < c.base || e.seen > c.stamp(now) {
 		return
+	}
+	// The age counts from this member's own stamp, because the report may have waited in a socket for long.
+	if age := e.accounted - 1; e.accounted > 0 && age <= e.seen-c.base {
+		c.account(c.timeOf(e.seen - age))
 	}
 	w := c.witnesses[from]
 	if w == nil {
@@ -147,7 +165,7 @@ func (c *currency) count() {
 		for id, w := range c.witnesses {
 			reached[id] = w.stamp >= candidate.stamp
 		}
-		if at := c.began.Add(time.Duration(candidate.stamp-c.base) * time.Millisecond); at.After(c.at) && c.members.majority(reached) {
+		if at := c.timeOf(candidate.stamp); at.After(c.at) && c.members.majority(reached) {
 			c.at = at
 		}
 	}

@@ -33,6 +33,7 @@ type timedNode struct {
 	machine list
 
 	cut            atomic.Bool
+	wakes          atomic.Int64 // Until this Unix nanosecond the node is suspended.
 	slowBy         atomic.Int64 // nanoseconds of each fsync
 	fsyncs, frames atomic.Int64
 	sent           atomic.Int64 // bytes
@@ -52,6 +53,7 @@ func (n *timedNode) Disk() kv.Disk { return n }
 
 func (n *timedNode) Room() kv.Room {
 	n.looks.Add(1)
+	n.awaitWaking()
 	return kv.Plenty
 }
 
@@ -129,6 +131,7 @@ func (n *timedNode) receive(ctx context.Context, mail <-chan letter) {
 			return
 		case l := <-mail:
 			time.Sleep(time.Until(l.due))
+			n.awaitWaking()
 			if !n.cut.Load() {
 				n.frames.Add(1)
 				n.host.Receive(l.from, l.frame)

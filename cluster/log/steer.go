@@ -165,6 +165,8 @@ func (g *Group) report(now time.Time) {
 		if own.echo.stamp != 0 && witnesses {
 			g.mu.Lock()
 			own.echo.seen = s.reports[m.ID].echo.stamp
+			// The clock is read after seen. A node that was suspended in this cycle would give too small an age with now.
+			own.echo.accounted = s.currency.accountedAge(g.host.options.Now())
 			g.mu.Unlock()
 		}
 		g.host.options.Send(m.ID, own.encode(g.id))

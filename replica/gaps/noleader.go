@@ -10,7 +10,7 @@ import (
 
 // A gap is a period in which Varve may lack samples. The Keeper maintains the list of gaps, which the user sees with
 // the command varve gaps. This file adds a gap for a period in which the cluster had no leader, because only a leader
-// stores scrapes. server/noleader.go calls it on the newly elected leader.
+// stores scrapes. server/noleader.go calls it on the leader that follows.
 
 const (
 	// noLeaderMin is the shortest time without a leader that becomes a gap. An election or a restart is over sooner.

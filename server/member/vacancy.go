@@ -11,7 +11,7 @@ import (
 // KnowsLeader reports whether this node has known a leader of the samples' Raft log within the last second.
 func (m *Member) KnowsLeader() bool { return m.samples.Log().Lag().Leaderless < time.Second }
 
-// TakeVacancy returns the period without a leader that ended when this node was elected. It returns each period only
+// TakeVacancy returns the period without a leader since whose end this node has led. It returns each period only
 // once, and ok is false if there is none. Raft elects only a node with the newest log, so no other leader has stored
 // samples in that period.
 func (m *Member) TakeVacancy() (from, to time.Time, ok bool) {
