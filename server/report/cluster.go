@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/varve-db/varve/cluster/members"
+	"github.com/varve-db/varve/cluster/placement"
 	"github.com/varve-db/varve/health"
 	"github.com/varve-db/varve/internal/readable"
 	"github.com/varve-db/varve/keys/quorum"
@@ -64,11 +65,17 @@ func (l *line) size(s *clusterStatus) {
 		count(n.Name, n.State == stateUp && !n.Unreachable && !s.TakesNoPart(n.Name))
 	}
 	if s.Sharding != nil && len(s.Sharding.Shards) > 1 {
-		where = fmt.Sprintf("%d shards. This one has ", len(s.Sharding.Shards))
+		shards := 0
 		for _, shard := range s.Sharding.Shards {
+			if shard.State != placement.Ended {
+				shards++
+			}
 			for _, n := range shard.Nodes {
 				count(n.Name, n.Up)
 			}
+		}
+		if shards > 1 {
+			where = fmt.Sprintf("%d shards. This one has ", shards)
 		}
 	}
 	f := l.fine("%s%s, and %s leads", where, readable.Counted(len(s.Rows()), "node"), cmp.Or(leader, "none"))

@@ -86,6 +86,12 @@ func (all replies) responds() bool {
 // cut reports whether the shard has a leader that not all can reach.
 func (r reach) cut() bool { return len(r.can) > 0 && (len(r.cannot) > 0 || !r.here) }
 
+// certain reports whether a cut rests on more than the heartbeats that the shard own has heard. These
+// outlast the death of a shard by seconds. That is reason enough to hold back a step, but not to call the shard healthy.
+func (r reach) certain(own placement.Number) bool {
+	return r.cut() && (r.here || !slices.Equal(r.can, []placement.Number{own}))
+}
+
 // String implements fmt.Stringer, for a cut.
 func (r reach) String() string {
 	if len(r.cannot) == 0 {

@@ -49,15 +49,18 @@ func TestACutIsToldFromADeath(t *testing.T) {
 		found survey
 		want  string
 	}{
-		"sound":             {survey{1: self, 2: {node(false, heard{3: leader})}, 3: {node(false, nil)}}, ""},
-		"dead":              {survey{1: self, 2: {node(false, heard{3: nobody})}, 3: {{}}}, ""},
-		"an older witness":  {survey{1: self, 2: {node(false, nil)}, 3: {node(false, nil)}}, ""},
-		"cut from here":     {survey{1: self, 2: {node(false, heard{3: leader})}, 3: {{}}}, "shard 1 cannot reach it, shard 2 can"},
-		"cut from another":  {survey{1: self, 2: {node(false, heard{3: nobody})}, 3: {node(false, nil)}}, "shard 2 cannot reach it, shard 1 can"},
-		"cut from one node": {survey{1: {self[0], node(false, heard{3: leader})}, 3: {{}}}, "this node cannot reach its leader, shard 1 can"},
+		"sound":            {survey{1: self, 2: {node(false, heard{3: leader})}, 3: {node(false, nil)}}, ""},
+		"dead":             {survey{1: self, 2: {node(false, heard{3: nobody})}, 3: {{}}}, ""},
+		"an older witness": {survey{1: self, 2: {node(false, nil)}, 3: {node(false, nil)}}, ""},
+		"cut from here":    {survey{1: self, 2: {node(false, heard{3: leader})}, 3: {{}}}, "shard 1 cannot reach it, shard 2 can"},
+		"cut from another": {survey{1: self, 2: {node(false, heard{3: nobody})}, 3: {node(false, nil)}}, "shard 2 cannot reach it, shard 1 can"},
+		"just dead":        {survey{1: {self[0], node(false, heard{3: leader})}, 3: {{}}}, ""},
+		"only followers respond": {
+			survey{1: self, 2: {node(false, heard{3: leader})}, 3: {{}, {report: &report{}}}}, "this node cannot reach its leader, shard 2 can",
+		},
 	} {
 		got := ""
-		if r := c.found.reach(1, 3); r.cut() {
+		if r := c.found.reach(1, 3); r.certain(1) {
 			got = r.String()
 		}
 		if got != c.want {

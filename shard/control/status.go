@@ -157,7 +157,7 @@ func (c *Control) describe(m *placement.Map, s survey, j *jobs) *Status {
 	for i := range m.Shards {
 		n := m.Shards[i].Number
 		shard := describeShard(m, n, s[n])
-		if r := s.reach(c.options.Shard, n); r.cut() {
+		if r := s.reach(c.options.Shard, n); r.certain(c.options.Shard) {
 			shard.Majority = true
 			shard.Cut = r.String()
 			status.Cuts = r.withCuts(status.Cuts, n)
