@@ -110,9 +110,12 @@ func TestWhatFiresOnALack(t *testing.T) {
 		true: {
 			"absent(x)", "x and on() absent_over_time(y[1h])", "x unless y", "sum(x) < 1", "1 > count(x)", "changes(x[1h]) == 0",
 			"x != sum(y)", "x / sum(y) > 1", "1 - increase(x[1h]) >= 0", "-sum(x) > 1", "(x or vector(0)) == 0", "(sum(x) < bool 1) > 0",
-			"abs(sum(x) - 5) > 1", "max_over_time(sum(x)[1h:]) <= 1", "(0 < sum(x)) < 5",
+			"abs(sum(x) - 5) > 1", "max_over_time(sum(x)[1h:]) <= 1", "(0 < sum(x)) < 5", "x unless (timestamp(y) < time() - 45)",
 		},
-		false: {"up == 0", "sum(x) > 1", "1 < count(x)", "sum(x) / y > 1", "(x and sum(y)) < 1", "sum(x) < bool 1", "vector(1)"},
+		false: {
+			"up == 0", "sum(x) > 1", "1 < count(x)", "sum(x) / y > 1", "(x and sum(y)) < 1", "sum(x) < bool 1", "vector(1)",
+			"(x unless (timestamp(x) < time() - 45 and count_over_time(y[45s]) > 1)) > 0",
+		},
 	} {
 		for _, text := range texts {
 			expr, err := parser.NewParser(parser.Options{}).ParseExpr(text)

@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"strings"
+
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql/parser"
 
@@ -57,6 +59,9 @@ func effectOnBinary(n *parser.BinaryExpr, left, right effect) effect {
 	case parser.SUB, parser.DIV:
 		return truth
 	case parser.LUNLESS:
+		if dropsOldSamples(n) {
+			return left // A lack on the right only lets the left side through, as it is without the filter.
+		}
 		return left | appears
 	case parser.LAND:
 		return left | right&appears
@@ -83,4 +88,10 @@ func effectOnBinary(n *parser.BinaryExpr, left, right effect) effect {
 		return left | appears
 	}
 	return left
+}
+
+// dropsOldSamples reports whether an unless has the form "x unless (timestamp(x) < time() - age and y)".
+// Varve's own alerts use it, and a gap must not delay them: some are about the outage that causes the gap.
+func dropsOldSamples(unless *parser.BinaryExpr) bool {
+	return strings.HasPrefix(unless.RHS.String(), "(timestamp("+unless.LHS.String()+") < time() - ")
 }

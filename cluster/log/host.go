@@ -39,6 +39,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Registerer takes the metrics, if set. Close unregisters them.
 	Registerer prometheus.Registerer
+	// Shard labels the failovers, because the groups of all shards have the same numbers.
+	Shard string
 
 	// KeepFor and KeepBytes bound the part of a group's log that is kept for members
 	// that lack it. The defaults are 3 hours and 4 GiB.

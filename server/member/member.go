@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -196,6 +197,7 @@ func (m *Member) Take(store kv.Engine, last func() (epoch uint64, err error)) er
 	}
 	m.host, err = log.Open(log.Options{
 		ID: m.node.ID(), Store: store, Send: send, Now: o.Now, Random: o.Random, Logger: o.Log, Registerer: o.Registerer,
+		Shard: strconv.Itoa(int(m.node.Shard())),
 	})
 	close(opened)
 	return err

@@ -96,7 +96,7 @@ func TestAFullDiskPagesAtOnceAndOnce(t *testing.T) {
 // failovers adds up that counter for the log of the samples.
 func (f *fleet) failovers(nodes ...int) (sum int) {
 	for _, i := range nodes {
-		_, rest, _ := strings.Cut(f.get(i, "/metrics").body, fmt.Sprintf(`varve_log_failovers_total{group="%d"} `, join.GroupSamples))
+		_, rest, _ := strings.Cut(f.get(i, "/metrics").body, fmt.Sprintf(`varve_log_failovers_total{group="%d",shard="1"} `, join.GroupSamples))
 		count := 0
 		_, err := fmt.Sscan(rest, &count)
 		f.must(err)

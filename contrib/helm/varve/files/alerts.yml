@@ -14,6 +14,11 @@
 # and "on" names the label cluster. Arithmetic joins on all labels, or it would fail for a
 # second server that differs in some other label.
 #
+# A member that is killed, stopped or drained writes no stale markers, so its last samples stay visible
+# for five minutes. A rule on what a member says of others, or says as a leader, therefore drops samples
+# that are older than 45 s, with "unless (timestamp(...". It does so only while a node of that cluster
+# has reported twice in those 45 s. A long scrape interval or late forwarding thus loses no alert.
+#
 # Each runbook_url opens the manual that Varve serves. If a Prometheus evaluates these
 # rules, put the address of a Varve in place of the template at the start of each URL.
 groups:
@@ -201,7 +206,9 @@ groups:
           action: The log says why, mostly a full disk or a limit.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=the-disk-is-full'
       - alert: VarveScrapeJobFails
-        expr: varve_scrape_failed_jobs > 0
+        expr: |-
+          (varve_scrape_failed_jobs unless (timestamp(varve_scrape_failed_jobs) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -246,7 +253,9 @@ groups:
           action: The log names the partition and the cause.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=compaction-or-other-background-work-fails'
       - alert: VarveRetentionWillDrop
-        expr: varve_retention_grace_partitions > 0
+        expr: |-
+          (varve_retention_grace_partitions unless (timestamp(varve_retention_grace_partitions) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         labels: {severity: critical}
         annotations:
           summary: History will be dropped when `retention.grace` ends, because the retention was shortened or the data has outgrown `retention.size`
@@ -375,7 +384,9 @@ groups:
           action: Look at the log and at `varve_ha_overflow_samples_total`.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHAReplicaLags
-        expr: varve_ha_lag_seconds > 60
+        expr: |-
+          (varve_ha_lag_seconds unless (timestamp(varve_ha_lag_seconds) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 60
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -383,7 +394,9 @@ groups:
           action: "`/api/v1/status/ha` names the replica. Look at its remote write queue and its clock."
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/HA&section=an-ha-pair-has-a-fault'
       - alert: VarveHASendersDiffer
-        expr: varve_ha_foreign_senders > 0
+        expr: |-
+          (varve_ha_foreign_senders unless (timestamp(varve_ha_foreign_senders) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -401,7 +414,9 @@ groups:
   # Of a cluster. Without a leader nothing can be stored, so the rules VarveNoLeader and
   # VarveNodeWaits need somebody else who scrapes the nodes. Voters also send VarveNoLeader without a rule.
       - alert: VarveSamplesLost
-        expr: max by (cluster, cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"}) > 0
+        expr: |-
+          max by (cluster, cause) (varve_gaps_recent_losses{cause=~"cut|refill|refused"} unless (timestamp(varve_gaps_recent_losses{cause=~"cut|refill|refused"}) < time() - 45
+            and ignoring (instance, cause) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         labels: {severity: warning}
         annotations:
           summary: Samples of another region will not arrive
@@ -458,22 +473,30 @@ groups:
     rules:
       # These two have no "for", which would take short faults in successive evaluations for one long fault.
       - alert: VarveNoLeader
-        expr: max by (cluster) (min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0) > 0
+        expr: |-
+          max by (cluster) (min_over_time(varve_cluster_leaderless_groups[1m]) and varve_cluster_leaderless_groups offset 1m > 0
+            and (varve_cluster_leaderless_groups unless (timestamp(varve_cluster_leaderless_groups) < time() - 45
+              and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1))) > 0
         labels: {severity: critical}
         annotations:
           summary: No majority of the nodes reach each other, and writes get 503
           action: Start the nodes that are down, or repair the network. `varve cluster status` names them. Reset the cluster only if most nodes are gone for good.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=the-cluster-has-no-leader'
       - alert: VarveNodeDown
-        expr: max by (cluster) (min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0) > 0
+        expr: |-
+          max by (cluster) (min_over_time(varve_cluster_members{state="down"}[2m]) and varve_cluster_members{state="down"} offset 2m > 0
+            and (varve_cluster_members{state="down"} unless (timestamp(varve_cluster_members{state="down"}) < time() - 45
+              and ignoring (instance, state) count_over_time(varve_cluster_ready[45s]) > 1))) > 0
         labels: {severity: warning}
         annotations:
-          summary: A node of the cluster has been unreachable for over half a minute
+          summary: A node of the cluster has been unreachable for two and a half minutes
           description: 'Down:{{ range printf "group by (node) (last_over_time(varve_cluster_member_down{cluster=%q}[1m]))" $labels.cluster | query | sortByLabel "node" }} {{ .Labels.node }}{{ end }}'
           action: Start or replace the node that `varve cluster status` names, and stop no other node. If its replacement is copying the data, wait for the copy.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodeBehind
-        expr: max by (cluster, node) (varve_cluster_lag_entries) > 0
+        expr: |-
+          max by (cluster, node) (varve_cluster_lag_entries unless (timestamp(varve_cluster_lag_entries) < time() - 45
+            and ignoring (instance, node) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -488,7 +511,11 @@ groups:
           action: The log names the cause. Stop the node, move its data directory aside, and start it with an empty one. It then copies the data of another node.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveNodesDiffer
-        expr: max by (cluster, node) (varve_compare_differing_partitions) > 0 or max by (cluster, node) (varve_cluster_problem{kind="keys"}) > 0
+        expr: |-
+          max by (cluster, node) (varve_compare_differing_partitions unless (timestamp(varve_compare_differing_partitions) < time() - 45
+            and ignoring (instance, node) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
+          or max by (cluster, node) (varve_cluster_problem{kind="keys"} unless (timestamp(varve_cluster_problem{kind="keys"}) < time() - 45
+            and ignoring (instance, node, kind) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -496,7 +523,9 @@ groups:
           action: Run `varve cluster compare`. A node that differs from the majority repairs itself. Without a majority, nothing changes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=nodes-have-different-data'
       - alert: VarveKeysInQuarantine
-        expr: max by (cluster, node) (varve_cluster_problem{kind="quarantine"}) > 0
+        expr: |-
+          max by (cluster, node) (varve_cluster_problem{kind="quarantine"} unless (timestamp(varve_cluster_problem{kind="quarantine"}) < time() - 45
+            and ignoring (instance, node, kind) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -512,7 +541,9 @@ groups:
           action: Run `varve cluster settings`. Correct the node's flags, or apply them to all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveSettingsDiffer
-        expr: max by (cluster, node) (varve_cluster_problem{kind="settings"}) > 0
+        expr: |-
+          max by (cluster, node) (varve_cluster_problem{kind="settings"} unless (timestamp(varve_cluster_problem{kind="settings"}) < time() - 45
+            and ignoring (instance, node, kind) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -520,7 +551,9 @@ groups:
           action: Run `varve cluster settings`, and remove the difference before that node becomes the leader.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-CHANGES&section=settings-that-differ'
       - alert: VarveNodeNotReady
-        expr: max by (cluster, node) (varve_cluster_problem{kind="unready"}) > 0 or varve_cluster_ready == 0
+        expr: |-
+          max by (cluster, node) (varve_cluster_problem{kind="unready"} unless (timestamp(varve_cluster_problem{kind="unready"}) < time() - 45
+            and ignoring (instance, node, kind) count_over_time(varve_cluster_ready[45s]) > 1)) > 0 or varve_cluster_ready == 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -536,22 +569,30 @@ groups:
           action: Run `varve cluster status` at that node to see what it waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-does-not-serve'
       - alert: VarveClocksDiffer
-        expr: max by (cluster, node) (abs(varve_cluster_clock_ahead_seconds)) > 10
+        expr: |-
+          max by (cluster, node) (abs(varve_cluster_clock_ahead_seconds unless (timestamp(varve_cluster_clock_ahead_seconds) < time() - 45
+            and ignoring (instance, node) count_over_time(varve_cluster_ready[45s]) > 1))) > 10
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The clocks of two nodes are more than ten seconds apart
           action: Synchronize the clocks with NTP. The leader's clock decides which samples are too old or too far ahead.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
+      # Nodes of release 0.9.0 name no shard. The second half adds their elections to those of each shard.
       - alert: VarveManyElections
-        expr: sum by (cluster, group) (increase(varve_log_failovers_total[1h])) > 7
+        expr: |-
+          max by (cluster, shard) (sum by (cluster, shard, group) (increase(varve_log_failovers_total[1h])) > 7
+            or sum by (cluster, shard, group) (increase(varve_log_failovers_total{shard=""}[1h])) + on (cluster, group)
+              max by (cluster, group) (sum by (cluster, shard, group) (increase(varve_log_failovers_total{shard!=""}[1h])) <= 7) > 7)
         labels: {severity: warning}
         annotations:
-          summary: The nodes elect leaders again and again, and writes pause each time
+          summary: The nodes of a cluster, or of one shard, elect leaders again and again, and writes pause each time
           action: Look for slow fsyncs (`varve_kv_fsync_seconds`) and a network that loses packets.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=the-disk-is-slow'
       - alert: VarveCopyBehind
-        expr: max by (cluster, keyspace, node) (varve_copies_lag_seconds) > 300
+        expr: |-
+          max by (cluster, keyspace, node) (varve_copies_lag_seconds unless (timestamp(varve_copies_lag_seconds) < time() - 45
+            and ignoring (instance, keyspace, node) count_over_time(varve_cluster_ready[45s]) > 1)) > 300
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -559,14 +600,18 @@ groups:
           action: Bring the node back or replace it. `/kv/repair/KEYSPACE` has the error.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-node-is-down'
       - alert: VarveKeyspaceLost
-        expr: max by (cluster, keyspace) (varve_copies_lost) > 0
+        expr: |-
+          max by (cluster, keyspace) (varve_copies_lost unless (timestamp(varve_copies_lost) < time() - 45
+            and ignoring (instance, keyspace) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         labels: {severity: critical}
         annotations:
           summary: A keyspace has lost as many copies as a write needs, and may lack keys
           action: Import its keys. Then run `varve cluster accept-loss keyspace/NAME`, which ends this alert.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/QUORUMS&section=lost-copies'
       - alert: VarveCopiesWithoutPolicy
-        expr: max by (cluster, keyspace) (varve_copies_without_policy) > 0
+        expr: |-
+          max by (cluster, keyspace) (varve_copies_without_policy unless (timestamp(varve_copies_without_policy) < time() - 45
+            and ignoring (instance, keyspace) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -576,11 +621,13 @@ groups:
   # Only the leader of shard 1 has these metrics, once the cluster has grown. An absent shard
   # holds some of these series. So Varve also sends VarveShardWithoutMajority without any rule,
   # for shard 1 too. VarveShardOnDetour is sure to come in time only from somebody else who
-  # scrapes the nodes.
+  # scrapes the nodes. In these two rules the newest sample decides, which is that of the present leader.
   - name: varve-shards
     rules:
       - alert: VarveShardWithoutMajority
-        expr: max by (cluster, shard) (varve_cluster_shard_leaderless) > 0
+        expr: |-
+          max by (cluster, shard) (varve_cluster_shard_leaderless
+            and topk without (instance) (1, timestamp(varve_cluster_shard_leaderless))) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -588,7 +635,9 @@ groups:
           action: Start its nodes, or repair the network; `varve cluster status` names them.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=bring-a-shard-back'
       - alert: VarveTransactionPrepared
-        expr: varve_commit_prepared_age_seconds > 60
+        expr: |-
+          (varve_commit_prepared_age_seconds unless (timestamp(varve_commit_prepared_age_seconds) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 60
         labels: {severity: critical}
         annotations:
           summary: A transaction over shards has locked keys for more than a minute
@@ -603,7 +652,9 @@ groups:
           action: Synchronize the clocks with NTP, or raise `cluster.clock-offset-max` on all nodes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveShardOnDetour
-        expr: max by (cluster, shard) (varve_cluster_shard_detour) > 0
+        expr: |-
+          max by (cluster, shard) (varve_cluster_shard_detour
+            and topk without (instance) (1, timestamp(varve_cluster_shard_detour))) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -611,28 +662,36 @@ groups:
           action: Start a majority of the shard's nodes, and free disk space. The shard gets its writes back once it has been healthy for five minutes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
-        expr: max by (cluster, shard) (varve_cluster_shard_move_idle_seconds) > 3600
+        expr: |-
+          max by (cluster, shard) (varve_cluster_shard_move_idle_seconds unless (timestamp(varve_cluster_shard_move_idle_seconds) < time() - 45
+            and ignoring (instance, shard) count_over_time(varve_cluster_ready[45s]) > 1)) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has made no progress in moving or erasing history for an hour
           action: "`varve cluster status` says what the move waits for. A move needs all nodes of both shards."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveKeyMoveStalled
-        expr: max by (cluster) (varve_cluster_key_move_idle_seconds) > 900
+        expr: |-
+          max by (cluster) (varve_cluster_key_move_idle_seconds unless (timestamp(varve_cluster_key_move_idle_seconds) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 900
         labels: {severity: warning}
         annotations:
           summary: A move of keys between shards has made no progress for 15 minutes
           action: "`varve cluster status` says what the move waits for. A move needs a majority of both shards, and disk space on the target."
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveDeletionStalled
-        expr: max by (cluster, shard) (varve_deletion_waiting_seconds) > 3600
+        expr: |-
+          max by (cluster, shard) (varve_deletion_waiting_seconds unless (timestamp(varve_deletion_waiting_seconds) < time() - 45
+            and ignoring (instance, shard) count_over_time(varve_cluster_ready[45s]) > 1)) > 3600
         labels: {severity: warning}
         annotations:
           summary: A shard has not carried out a deletion for an hour
           action: The Storage page says why. Start a majority of the shard's nodes, and free disk space. The deletion then resumes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveReplacementBlocked
-        expr: max by (cluster) (varve_cluster_replacements{state="blocked"}) > 0
+        expr: |-
+          max by (cluster) (varve_cluster_replacements{state="blocked"} unless (timestamp(varve_cluster_replacements{state="blocked"}) < time() - 45
+            and ignoring (instance, state) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -640,7 +699,9 @@ groups:
           action: Start the node, or a spare; `varve cluster status` says what the replacement waits for.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/CLUSTER-FAILURES&section=a-move-or-a-replacement-waits'
       - alert: VarveShardInOneZone
-        expr: max by (cluster, shard) (varve_cluster_shard_majority_in_one_zone) > 0
+        expr: |-
+          max by (cluster, shard) (varve_cluster_shard_majority_in_one_zone unless (timestamp(varve_cluster_shard_majority_in_one_zone) < time() - 45
+            and ignoring (instance, shard) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -650,7 +711,9 @@ groups:
   - name: varve-forwarding
     rules:
       - alert: VarveForwardingBehind
-        expr: max by (cluster, remote_name) (varve_forward_delay_seconds) > 120
+        expr: |-
+          max by (cluster, remote_name) (varve_forward_delay_seconds unless (timestamp(varve_forward_delay_seconds) < time() - 45
+            and ignoring (instance, remote_name, url) count_over_time(varve_cluster_ready[45s]) > 1)) > 120
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -658,7 +721,9 @@ groups:
           action: Read the last error at `/api/v1/status/forward`, and repair the destination. The samples stay queued.
           runbook_url: '{{ $externalURL }}/#/manual?page=metrics/FORWARDING&section=forwarding-is-behind'
       - alert: VarveForwardingQueueFilling
-        expr: max by (cluster, remote_name) (varve_forward_queue_bytes / varve_forward_queue_max_bytes) > 0.8
+        expr: |-
+          max by (cluster, remote_name) ((varve_forward_queue_bytes unless (timestamp(varve_forward_queue_bytes) < time() - 45
+            and ignoring (instance, remote_name, url) count_over_time(varve_cluster_ready[45s]) > 1)) / varve_forward_queue_max_bytes) > 0.8
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -731,7 +796,9 @@ groups:
           action: Synchronize the clocks with NTP.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-clock-is-wrong-clock-skew'
       - alert: VarveRegionGapOpen
-        expr: max by (cluster, peer) (varve_region_open_gaps) > 0
+        expr: |-
+          max by (cluster, peer) (varve_region_open_gaps unless (timestamp(varve_region_open_gaps) < time() - 45
+            and ignoring (instance, peer) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -739,7 +806,9 @@ groups:
           action: Read the progress and the last error in `varve region status`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/NODE-FAILURES&section=a-gap-is-filling'
       - alert: VarveRegionDeletionPending
-        expr: max by (cluster, peer) (varve_region_pending_deletions) > 0
+        expr: |-
+          max by (cluster, peer) (varve_region_pending_deletions unless (timestamp(varve_region_pending_deletions) < time() - 45
+            and ignoring (instance, peer) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -758,7 +827,9 @@ groups:
   - name: varve-data
     rules:
       - alert: VarveTopicGroupBehind
-        expr: max by (cluster, topic, group) (varve_topics_oldest_age_seconds) > 600
+        expr: |-
+          max by (cluster, topic, group) (varve_topics_oldest_age_seconds unless (timestamp(varve_topics_oldest_age_seconds) < time() - 45
+            and ignoring (instance, topic, group) count_over_time(varve_cluster_ready[45s]) > 1)) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -766,7 +837,10 @@ groups:
           action: The Topics page shows its consumers and pending messages. Start or add consumers, or delete a group that nobody reads.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicLagGrows
-        expr: max by (cluster, topic, group) (varve_topics_lag_messages) > 1000 and max by (cluster, topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
+        expr: |-
+          max by (cluster, topic, group) (varve_topics_lag_messages unless (timestamp(varve_topics_lag_messages) < time() - 45
+            and ignoring (instance, topic, group) count_over_time(varve_cluster_ready[45s]) > 1)) > 1000
+          and max by (cluster, topic, group) (deriv(varve_topics_lag_messages[10m])) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -788,7 +862,9 @@ groups:
           action: Add consumers, or raise `max_length` and `max_age`. Have the publishers send the lost messages again.
           runbook_url: '{{ $externalURL }}/#/manual?page=keys/FAILURES&section=consumers-fall-behind'
       - alert: VarveTopicGroupsOmitted
-        expr: max by (cluster) (varve_topics_omitted_groups) > 0
+        expr: |-
+          max by (cluster) (varve_topics_omitted_groups unless (timestamp(varve_topics_omitted_groups) < time() - 45
+            and ignoring (instance) count_over_time(varve_cluster_ready[45s]) > 1)) > 0
         for: 1h
         labels: {severity: info}
         annotations:
