@@ -164,7 +164,7 @@ func (f Fleet) targetLabels(pod, generation int) []Label {
 	ls := []Label{
 		{"cluster", "production"},
 		{"container", "app"},
-		{"instance", fmt.Sprintf("10.%d.%d.%d:8080", pod>>16&255, pod>>8&255, pod&255)},
+		{"instance", podAddress(pod, generation)},
 		{"job", fmt.Sprintf("service-%03d", service)},
 		{"namespace", fmt.Sprintf("team-%02d", service/10)},
 		{"node", fmt.Sprintf("node-%04d", pod/30)},
@@ -174,4 +174,9 @@ func (f Fleet) targetLabels(pod, generation int) []Label {
 		ls = setLabel(ls, l.Name, l.Value)
 	}
 	return ls
+}
+
+// podAddress returns the instance of a pod. A new pod gets a new address, as it mostly does in a real cluster.
+func podAddress(pod, generation int) string {
+	return fmt.Sprintf("10.%d.%d.%d:8080", (pod>>16+generation)&255, pod>>8&255, pod&255)
 }

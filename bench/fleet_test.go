@@ -195,6 +195,20 @@ func TestFleetChurn(t *testing.T) {
 	}
 }
 
+func TestANewPodGetsANewAddress(t *testing.T) {
+	for _, hosts := range []Hosts{Pods, KubernetesNodes} {
+		seen := map[Label]bool{}
+		for n := range 3000 {
+			ls := Fleet{Hosts: hosts}.labeller(n%1000, n/1000)(line{metric: "http_requests_total"})
+			instance := ls[slices.IndexFunc(ls, func(l Label) bool { return l.Name == "instance" })]
+			if seen[instance] {
+				t.Fatalf("%q: two pods have %v", hosts, instance)
+			}
+			seen[instance] = true
+		}
+	}
+}
+
 func TestFleetTimestampsMustFit(t *testing.T) {
 	o := testFleet(10)
 	o.Start = 5

@@ -82,7 +82,7 @@ func (p podLabels) forMetric(metric string) []Label {
 }
 
 // nodePodLabels returns the labels of a pod of KubernetesNodes. Each generation has another name,
-// uid and container on the same node.
+// uid, address and container on the same node.
 func (f Fleet) nodePodLabels(pod, generation int) podLabels {
 	node := pod / nodePods
 	service := node/servicePods*nodePods + pod%nodePods // Its pods run on different nodes.
@@ -121,7 +121,7 @@ func (f Fleet) nodePodLabels(pod, generation int) podLabels {
 			Label{"endpoint", "https-main"}, Label{"uid", string(uid)}, Label{"owner_name", app + "-" + revision},
 			Label{"region", "eu-west-1"}),
 		application: with(
-			Label{"job", app}, Label{"instance", fmt.Sprintf("10.%d.%d.%d:8080", pod>>16&255, pod>>8&255, pod&255)},
+			Label{"job", app}, Label{"instance", podAddress(pod, generation)},
 			Label{"service", app}, Label{"endpoint", "http-metrics"}, Label{"region", "eu-west-1"},
 			Label{"app_kubernetes_io_name", app}, Label{"app_kubernetes_io_version", "v1.42.7"},
 			Label{"app_kubernetes_io_component", "backend"}, Label{"pod_template_hash", revision},
