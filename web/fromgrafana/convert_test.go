@@ -217,6 +217,15 @@ func TestARepeatLeavesTheMenuOfOtherPanels(t *testing.T) {
 		`+ "multiple":true`, `+ "name":"a_repeated","label":"a","kind"`, `+ '${a_repeated}'`, `+ '$a'`, `+ "kept":1,"changed":1`)
 }
 
+func TestTheReportNamesARepeatedPanelAsGrafanaDoes(t *testing.T) {
+	const sum = `"type":"stat","targets":[{"expr":"sum(m{a=~'$a'})"}]}`
+	r := wantTexts(t, `{"templating":{"list":[{"name":"a","query":"label_values(a)","multi":true}]},"panels":[{`+sum+
+		`,{"type":"row","title":"Row $a","repeat":"a"},{"title":"Of $a",`+sum+"]}", `+ "title":"Of ${a_repeated}"`)
+	if notes := r.Report.Notes; len(notes) != 1 || notes[0].Title != "Of $a" || notes[0].Section != "Row $a" {
+		t.Errorf("got the notes %+v", notes)
+	}
+}
+
 func TestACalendarRangeKeepsItsLength(t *testing.T) {
 	for times, want := range map[[2]string]string{
 		{"now/d", "now/d"}: "1d", {"now/w", "now"}: "1w", {"now-1M", "now"}: "30d", {"now-1M/M", "now-1M/M"}: "30d",

@@ -13,6 +13,7 @@ const sharedBytesMax = 1 << 20 // of the copies of panels and queries in one fil
 // section is a row of Grafana. The panels above the first row have one without a title.
 type section struct {
 	title     string
+	ownTitle  string // for the report, if title names a second menu
 	collapsed bool
 	repeats   []string // names of variables
 	isOld     bool     // It is from the list "rows", whose panels have no position.

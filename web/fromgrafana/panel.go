@@ -26,6 +26,7 @@ type panelDraft struct {
 	table      *tableDraft // nil unless the columns of Grafana's table are labels and queries
 	mappings   int         // counts those of all queries and columns
 	secondAxis bool
+	ownTitle   string // for the report, if the title names a second menu
 
 	// The transformations set these.
 	reducers     []string // by Grafana's names

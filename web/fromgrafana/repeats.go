@@ -8,6 +8,9 @@ import (
 	"github.com/varve-db/varve/web/views"
 )
 
+// repeatedSuffix ends the name of a second menu. The web UI knows the menu by it, and offers only the values that the first menu has chosen.
+const repeatedSuffix = "_repeated"
+
 // settleRepeats shows each repeated panel once, with a menu that takes a single value.
 // So the panel equals one of Grafana's copies, and adds up no values that Grafana keeps apart.
 func (c *conversion) settleRepeats(drafts []*panelDraft) {
@@ -69,7 +72,7 @@ func (c *conversion) singleMenu(v views.Variable, usedElsewhere bool) (menu view
 		return v, true
 	}
 	v.Title = cmp.Or(v.Title, v.Name) + " (repeated panels)"
-	v.Name += "_repeated"
+	v.Name += repeatedSuffix
 	if c.declared[v.Name] != nil || len(c.view.Variables) == views.VariablesMax {
 		return v, false
 	}
@@ -86,8 +89,10 @@ func (p *panelDraft) renameVariable(from, to string) {
 			return found
 		})
 	}
+	p.ownTitle = cmp.Or(p.ownTitle, p.out.Title)
 	p.out.Title = oneLine(rename(p.out.Title))
 	if slices.Contains(p.section.repeats, from) {
+		p.section.ownTitle = cmp.Or(p.section.ownTitle, p.section.title)
 		p.section.title = oneLine(rename(p.section.title))
 	}
 	for i := range p.out.Queries {

@@ -1,6 +1,7 @@
 package fromgrafana
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +47,7 @@ func (r *Report) noteDashboard(kind, reason string) {
 
 // countPanel gives a panel at most one note, of its gravest kind.
 func (r *Report) countPanel(p *panelDraft) {
-	note := Note{Subject: "panel", Title: p.out.Title, Section: p.section.title}
+	note := Note{Subject: "panel", Title: cmp.Or(p.ownTitle, p.out.Title), Section: cmp.Or(p.section.ownTitle, p.section.title)}
 	if note.Title == "" {
 		note.Title = oneLine("Untitled panel " + p.in.text("id"))
 	}

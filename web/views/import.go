@@ -144,6 +144,11 @@ func (s *Store) judgeImport(e Edit, in Import) (string, error) {
 }
 
 func sameContent(old, next View) bool {
+	// An import sets no ids. They remain when the web UI undoes an edit.
+	old.Panels = slices.Clone(old.Panels)
+	for i := range old.Panels {
+		old.Panels[i].ID = ""
+	}
 	next.Version = old.Version
 	next.Changed = old.Changed
 	next.Author = old.Author

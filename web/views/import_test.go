@@ -101,6 +101,33 @@ func TestTheUIDOutlivesAnEditAndARename(t *testing.T) {
 	}
 }
 
+func TestPanelsKeepTheirIDsAndAnImportIgnoresThem(t *testing.T) {
+	s, _ := newStore(t)
+	// A program has copied the first panel, and has added one without an id.
+	sent, err := Parse([]byte(`{"panels":[{"id":"x","queries":["a"]},{"id":"x","queries":["a"]},{"queries":["b"]}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := at("shop", 0)
+	put(t, s, e, sent, nil)
+	in := Import{View: View{Name: "shop"}}
+	for _, query := range []string{"a", "a", "b"} {
+		in.View.Panels = append(in.View.Panels, Panel{Queries: []string{query}})
+	}
+	if done, err := s.importView(t.Context(), e, in); err != nil || done.Action != Unchanged {
+		t.Errorf("the import: got %+v, %v", done, err)
+	}
+	got, err := s.Get(e.Tenant, e.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []string{"x", "x", ""} {
+		if got.Panels[i].ID != want {
+			t.Errorf("panel %d has the id %q, want %q", i+1, got.Panels[i].ID, want)
+		}
+	}
+}
+
 func TestVariablesOutsideOfMatchersCountAsReads(t *testing.T) {
 	all := []Variable{{Name: "way", Kind: KindList, Options: []string{"in", "out"}}, {Name: "old", Label: "job"}}
 	got := Widen(`rate(${way}_total{a="$1"}[$__rate_interval]) / $__range_s + $old`, all)

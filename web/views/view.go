@@ -57,6 +57,9 @@ type View struct {
 
 // Panel is one graph or table.
 type Panel struct {
+	// ID is optional, and only the web UI reads it. It may repeat, since a program may copy a panel that it has read.
+	ID string `json:"id,omitempty"`
+
 	Title     string   `json:"title,omitempty"`
 	Queries   []string `json:"queries"`
 	Show      string   `json:"show,omitempty"`

@@ -1,32 +1,33 @@
 // The built-in alerts that are turned off. They do not run, so the list of rules lacks them.
 
-import { useState } from 'preact/hooks'
 import { forbids, useAccess } from '../shared/access'
+import { useSaves } from '../shared/form'
 import { visible } from '../shared/format'
-import { useLookup } from '../shared/load'
+import { useLookup, useOld } from '../shared/load'
 import { Problem } from '../shared/parts'
 import { isBuiltIn, replacesBuiltIn, type Group } from '../shared/rules'
 import { listTurnedOff, turnOn } from './ruler'
 
 export function TurnedOff({ groups, onChanged }: { groups: Group[]; onChanged(): void }) {
   const refusal = forbids(useAccess().data, 'write', 'Restoring it')
-  const [failure, setFailure] = useState<Error>()
+  const restoring = useSaves()
+  const old = useOld()
   const running = groups.filter((g) => isBuiltIn(g) || replacesBuiltIn(g)).flatMap((g) => g.rules.map((r) => r.name))
   const { data = [], error, again } = useLookup(running.join() || undefined, listTurnedOff)
-  const restore = async (namespace: string, alert: string) => {
-    setFailure(await turnOn(namespace, alert).then(() => undefined, (e: Error) => e))
+  // The second half of a double click would meet the next alert, which has moved up.
+  const restore = (e: MouseEvent, namespace: string, alert: string) => e.detail < 2 && restoring.run(alert, () => turnOn(namespace, alert).finally(() => {
     again()
     onChanged()
-  }
+  }))
   return (
     <>
       {data.map(({ namespace, alert }) => (
         <p key={namespace + alert} class="note">
           The built-in alert <b>{visible(alert)}</b> is turned off.{' '}
-          {refusal || <button type="button" aria-label={`Restore ${alert}`} onClick={() => void restore(namespace, alert)}>Restore</button>}
+          {refusal || <button type="button" aria-label={`Restore ${alert}`} disabled={old} onClick={(e) => restore(e, namespace, alert)}>Restore</button>}
         </p>
       ))}
-      <Problem error={failure ?? error} />
+      <Problem error={restoring.error ?? error} />
     </>
   )
 }

@@ -4,8 +4,9 @@ import type { Labels } from '../shared/api'
 import { asComparison, leadingPart } from '../promql/rewrite'
 import { comparisons, constant, parse, source, type Binary, type Expr } from '../promql/syntax'
 import { formatNumber, type Unit } from '../shared/format'
+import { formatDuration, typedDuration } from '../shared/time'
 import type { WrittenRule } from './ruler'
-import { inUnit, isUnknown, plainNumber, thresholdPromQL } from './units'
+import { commaFault, inUnit, isUnknown, plainNumber, thresholdPromQL } from './units'
 
 // An empty op leaves the expression as it is.
 export interface Draft { expr: string; op: string; threshold: string; wait: string; name: string; severity: string; summary: string }
@@ -53,11 +54,19 @@ function withPair(pairs: Labels | undefined, name: string, value: string): Label
   return Object.keys(next).length > 0 ? next : undefined
 }
 
+// writtenWait keeps a duration that Prometheus reads, and rewrites one such as 1h 30m. It returns null for any other text.
+function writtenWait(typed: string): string | null {
+  const text = typed.trim()
+  if (/^(0|(\d+y)?(\d+w)?(\d+d)?(\d+h)?(\d+m)?(\d+s)?(\d+ms)?)$/.test(text)) return text || '0s'
+  const ms = typedDuration(text)
+  return ms === null ? null : formatDuration(ms)
+}
+
 export const ruleOf = (rule: WrittenRule, draft: Draft, unit: Unit = 'short'): WrittenRule => ({
   ...rule,
   alert: draft.name.trim(),
   expr: withThreshold(draft, unit),
-  for: draft.wait.trim() || '0s',
+  for: writtenWait(draft.wait) ?? draft.wait,
   labels: withPair(rule.labels, 'severity', draft.severity),
   annotations: withPair(rule.annotations, 'summary', draft.summary),
 })
@@ -66,6 +75,7 @@ export const ruleOf = (rule: WrittenRule, draft: Draft, unit: Unit = 'short'): W
 export function obstacle({ expr, op, threshold, wait }: Draft, unit: Unit = 'short', saved = ''): string {
   if (expr.trim() === '') return 'Enter an expression.'
   if (op !== '' && thresholdPromQL(threshold, unit) === null) {
+    if (commaFault(threshold)) return commaFault(threshold)
     if (isUnknown(unit) && threshold.trim()) return 'The unit of these values is unknown. Enter the threshold as a plain number, as the axis shows it.'
     return `Enter a threshold, such as ${inUnit[unit].example}.`
   }
@@ -73,6 +83,6 @@ export function obstacle({ expr, op, threshold, wait }: Draft, unit: Unit = 'sho
   if (op !== '' && unit === 'ratio' && Math.abs(bare) > 1 && threshold !== saved) {
     return `For a share, the threshold ${bare} means ${formatNumber(bare, unit)}. Write ${bare}%, or ${formatNumber(bare, unit)} if you mean that.`
   }
-  if (!/^(0|(\d+(ms|[ywdhms]))*)$/.test(wait.trim())) return 'Enter a duration under For, such as 5m or 1h30m.'
+  if (writtenWait(wait) === null) return 'Enter a duration under For, such as 5m or 1h30m.'
   return ''
 }

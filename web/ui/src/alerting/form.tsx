@@ -4,6 +4,7 @@ import type { ComponentType } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import type { Dialect } from '../shared/api'
 import { lasting } from '../shared/duration'
+import { useForm } from '../shared/form'
 import { count, counted, seriesName, unitNames, visible, type Unit } from '../shared/format'
 import { useLookup } from '../shared/load'
 import { Card, Problem, Warnings } from '../shared/parts'
@@ -14,6 +15,7 @@ import { parseVariables, type Variable } from '../shared/view'
 import { cover, stackHeight, type Use } from './coverage'
 import { describe, secondsOfData } from './measured'
 import { draftOf, obstacle, ruleOf, type Draft } from './draft'
+import { RuleEdit } from './edit'
 import { replacesBuiltIn, seriesLabels } from '../shared/rules'
 import { replay, type Firing, type Trial } from './replay'
 import { dialectOf, newRule, openRule, type Opened, type WrittenRule } from './ruler'
@@ -67,6 +69,7 @@ function readings(parameters: URLSearchParams, expr: string) {
 
 function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { first: Opened; dialect: Dialect }) {
   const readOnly = useReadOnly(first)
+  const [saved, setSaved] = useState(() => new RuleEdit(first))
   const original = first.group.rules[first.index]
   const variables = parseVariables(parameters.get('variables')) ?? []
   const [widened, setWidened] = useState<string[]>([])
@@ -86,7 +89,8 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   const caption = edited ? '' : [parameters.get('title'), reading.expr === original.expr ? parameters.get('legend') : ''].join(' ')
   const quantities = [caption, values?.examples[0]?.metric.__name__ ?? '', typed.name ?? '']
   const threshold = plainNumber(thresholdPromQL(typed.threshold ?? initial.threshold, unit) ?? '') ?? undefined
-  const draft = { ...initial, ...(!original.alert && values && { summary: suggestSummary(values.examples, unit, quantities, threshold) }), ...typed }
+  const untypedSummary = !original.alert && values ? suggestSummary(values.examples, unit, quantities, threshold) : initial.summary
+  const draft = { ...initial, summary: untypedSummary, ...typed }
   const [history, setHistory] = useState('3d')
   const period = useMemo(() => {
     const to = Math.floor(Date.now() / 1000) * 1000
@@ -94,6 +98,9 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   }, [history])
   const rule = ruleOf(original, draft, unit)
   const missing = obstacle(draft, unit, original.alert && initial.threshold)
+  // A suggested summary arrives by itself, and so is no change. A threshold that cannot be read is one, although the rule lacks it.
+  const unread = thresholdPromQL(draft.threshold, unit) === null && draft.threshold
+  const form = useForm([rule.expr, rule.alert, rule.for, draft.severity, unread, draft.summary !== untypedSummary && draft.summary])
   const key = missing ? undefined : JSON.stringify([rule.expr, rule.for, period])
   const tried = useLookup(key, async (signal) => {
     await typingPause()
@@ -112,7 +119,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
     onInput: ({ currentTarget: { value } }: { currentTarget: { value: string } }) => setTyped((d) => ({ ...d, [name]: value })),
   })
   return (
-    <Card title={original.alert ? `Adjust ${original.alert}` : 'Create an alert'} class="alert-form">
+    <Card title={saved.rule.alert ? `Adjust ${saved.rule.alert}` : 'Create an alert'} class="alert-form">
       <Warnings all={readOnly ? [readOnly] : []} />
       <textarea aria-label="Expression" spellcheck={false} rows={3} value={rule.expr} onInput={(e) => edit(e.currentTarget.value)} />
       {typed.expr === undefined && variables.filter((v) => covered.uses.has(v.name)).map((v) => (
@@ -156,7 +163,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
         <label>Severity<input {...field('severity')} /></label>
         <label class="summary whole-line">Summary<textarea rows={2} spellcheck={false} {...field('summary')} /></label>
       </div>
-      <Saving first={first} rule={rule} ready={!missing && rule.alert !== '' && values?.measured === drawn.measured} {...outcomes} />
+      <Saving form={form} edit={saved} onEdit={setSaved} rule={rule} ready={!missing && rule.alert !== '' && values?.measured === drawn.measured} {...outcomes} />
     </Card>
   )
 }

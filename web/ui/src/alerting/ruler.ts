@@ -1,4 +1,4 @@
-// Reads and writes one rule through the API for rules, which takes whole groups.
+// The API for rules, which reads and writes whole groups. edit.ts changes one rule through it.
 
 import { ApiError, get, read, request, type Dialect, type Labels } from '../shared/api'
 import { formatDuration } from '../shared/time'
@@ -20,19 +20,25 @@ const ownNamespace = 'alerts'
 export const newRule = (expr: string): Opened =>
   ({ namespace: ownNamespace, index: 0, group: { name: '', rules: [{ alert: '', expr, for: '5m', labels: { severity: 'warning' } }] } })
 
-// withRule returns the group with a changed rule. A new rule gets a group of its own name.
-export const withRule = ({ group, index }: Opened, rule: WrittenRule): WrittenGroup =>
-  ({ ...group, name: group.name || rule.alert!, rules: group.rules.with(index, rule) })
-
 const address = (...names: string[]) => `./config/v1/rules/${names.map(encodeURIComponent).join('/')}`
+
+// isDots reports whether a browser takes a name in a path for a folder.
+export const isDots = (name: string) => name === '.' || name === '..'
 
 // openRule finds the nth alert of a name in a group, counted from 0.
 export async function openRule(namespace: string, groupName: string, name: string, nth: number, signal: AbortSignal): Promise<Opened> {
-  const { data } = await get<RuleList>('rules', { exclude_alerts: 'true', 'file[]': namespace, 'rule_group[]': groupName }, signal)
-  const found = data.groups[0] && (await openGroup(data.groups[0], name, signal))
+  // A built-in alert moves to another group when somebody changes or restores it, and its address has to go on working.
+  const builtIn = namespace.startsWith(builtInPrefix) || replacesBuiltIn({ name: groupName })
+  const filter = builtIn ? { 'rule_name[]': name } : { 'file[]': namespace, 'rule_group[]': groupName }
+  const { groups } = (await get<RuleList>('rules', { exclude_alerts: 'true', ...filter }, signal)).data
+  const running = groups.find((g) => g.file === namespace && g.name === groupName) ?? groups.find((g) => isBuiltIn(g) || replacesBuiltIn(g))
+  const found = running && (await openGroup(running, name, signal))
   const index = found?.group.rules.flatMap((r, i) => (r.alert === name ? [i] : []))[nth]
-  if (index === undefined) throw new ApiError(`The group ${groupName} of ${namespace} has no alert ${name}.`, 'not_found', 404)
-  return { ...found, namespace: isBuiltIn(data.groups[0]) ? ownNamespace : namespace, index }
+  if (!running || !found || index === undefined) {
+    const why = builtIn ? `The built-in alert ${name} does not run. If it is turned off, the page Rules restores it.` : `The group ${groupName} of ${namespace} has no alert ${name}.`
+    throw new ApiError(why, 'not_found', 404)
+  }
+  return { ...found, namespace: isBuiltIn(running) ? ownNamespace : running.file, index }
 }
 
 const versionOf = (response: Response) => response.headers.get('ETag') ?? undefined
@@ -49,11 +55,8 @@ export async function dialectOf(group: WrittenGroup, signal: AbortSignal): Promi
 async function openGroup(running: Group, alert: string, signal: AbortSignal): Promise<Omit<Opened, 'namespace' | 'index'>> {
   if (isBuiltIn(running)) return { group: asWritten({ ...running, name: builtInPrefix + alert, rules: running.rules.filter((r) => r.name === alert) }) }
   if (running.source !== 'api') return { group: asWritten(running), readOnly: `This rule comes from ${running.file}, which the API cannot change.` }
-  const response = await request(`${address(running.file, running.name)}?format=json`, { signal })
-  if (!response.ok && response.status !== 404) await read(response)
-  const version = versionOf(response)
-  if (version) return { group: await response.json(), version }
-  return { group: asWritten(running), readOnly: 'The ruler API is off.' }
+  if (isDots(running.file) || isDots(running.name)) return { group: asWritten(running), readOnly: 'A browser cannot address a group or a namespace that is called . or ..' }
+  return await readGroup(running.file, running.name, signal) ?? { group: asWritten(running), readOnly: 'The ruler API is off.' }
 }
 
 // asWritten makes a copy: a running rule has lost its comments, and has its group's labels.
@@ -65,27 +68,21 @@ function asWritten(g: Group): WrittenGroup {
   return { name: g.name, interval: duration(g.interval), query_offset: duration(g.queryOffset), limit: g.limit, rules }
 }
 
-// saveRule replaces only the version that was opened, and returns the new one.
-export async function saveRule(opened: Opened, rule: WrittenRule): Promise<Opened> {
-  const group = withRule(opened, rule)
-  return { ...opened, group, version: await change('POST', { ...opened, group }) }
+// readGroup returns nothing if the API has no such group.
+export async function readGroup(namespace: string, name: string, signal?: AbortSignal): Promise<{ group: WrittenGroup; version: string } | undefined> {
+  const response = await request(`${address(namespace, name)}?format=json`, { signal, cache: 'no-store' })
+  if (!response.ok && response.status !== 404) await read(response)
+  const version = versionOf(response)
+  return version === undefined ? undefined : { group: withRules(await response.json()), version }
 }
 
-// deleteRule keeps the other rules of the group. To delete the replacement of a built-in alert restores that alert.
-export function deleteRule(opened: Opened) {
-  const rules = replacesBuiltIn(opened.group) ? [] : opened.group.rules.toSpliced(opened.index, 1)
-  return change(rules.length > 0 ? 'POST' : 'DELETE', { ...opened, group: { ...opened.group, rules } })
-}
-
-// turnOff replaces a built-in alert by no rule.
-export const turnOff = (opened: Opened) => change('POST', { ...opened, group: { name: opened.group.name, rules: [] } })
+// The group that turns a built-in alert off has no list of rules.
+const withRules = (group: WrittenGroup): WrittenGroup => ({ ...group, rules: group.rules ?? [] })
 
 // turnOn leaves a replacement alone that somebody has saved meanwhile.
 export async function turnOn(namespace: string, alert: string) {
-  const response = await request(`${address(namespace, builtInPrefix + alert)}?format=json`)
-  if (!response.ok) await read(response)
-  const group: WrittenGroup = await response.json()
-  if (!group.rules?.length) await change('DELETE', { namespace, group, version: versionOf(response) })
+  const found = await readGroup(namespace, builtInPrefix + alert)
+  if (found?.group.rules.length === 0) await writeGroup(namespace, found.group, found.version, true)
 }
 
 export async function listTurnedOff(signal: AbortSignal) {
@@ -97,18 +94,15 @@ export async function listTurnedOff(signal: AbortSignal) {
   return { data }
 }
 
-// change writes or deletes a group if it still has its version, and returns the next version.
-async function change(method: 'POST' | 'DELETE', { namespace, group, version }: Omit<Opened, 'index'>) {
+// writeGroup stores or deletes a group if it still has its version, and returns the next version. Without a version it only creates.
+export async function writeGroup(namespace: string, group: WrittenGroup, version?: string, deletes = false) {
   const headers = { 'Content-Type': 'application/yaml', ...(version ? { 'If-Match': version } : { 'If-None-Match': '*' }) }
-  const response = method === 'POST'
-    ? await request(address(namespace), { method, headers, body: flowYAML(group) })
-    : await request(address(namespace, group.name), { method, headers })
-  if (response.status === 412) {
-    const taken = `The namespace ${namespace} already has a group ${group.name}. Choose another name.`
-    throw new ApiError(version || replacesBuiltIn(group) ? 'The group has changed since you opened it. Reload the page.' : taken, 'conflict', 412)
-  }
+  const response = deletes
+    ? await request(address(namespace, group.name), { method: 'DELETE', headers })
+    : await request(address(namespace), { method: 'POST', headers, body: flowYAML(group) })
+  if (response.status === 412) throw new ApiError(`Somebody has changed the group ${group.name} in the meantime.`, 'conflict', 412)
   if (response.status === 400) throw new ApiError(await response.text(), 'bad_data', 400)
-  if (method === 'POST' && [404, 405].includes(response.status)) throw new ApiError('The ruler API is off (rules.enable-api). Copy the YAML instead.', 'forbidden', response.status)
+  if (!deletes && [404, 405].includes(response.status)) throw new ApiError('The ruler API is off (rules.enable-api). Copy the YAML instead.', 'forbidden', response.status)
   await read(response)
   return versionOf(response)
 }

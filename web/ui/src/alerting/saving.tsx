@@ -2,10 +2,12 @@
 
 import { useRef, useState } from 'preact/hooks'
 import { forbids, useAccess } from '../shared/access'
+import { Action, ask } from '../shared/action'
+import { FormProblem, type Form } from '../shared/form'
 import { visible } from '../shared/format'
-import { Problem } from '../shared/parts'
 import { replacesBuiltIn } from '../shared/rules'
-import { deleteRule, ruleYAML, saveRule, turnOff, type Opened, type WrittenRule } from './ruler'
+import type { RuleEdit } from './edit'
+import { ruleYAML, type Opened, type WrittenRule } from './ruler'
 
 export interface Outcomes {
   onSaved(parameters: URLSearchParams): void // with those that open the saved rule
@@ -20,51 +22,95 @@ export function useReadOnly(opened: Opened): string {
   return opened.readOnly ?? refusal
 }
 
-export function Saving({ first, rule, ready, onSaved, onRemoved }: { first: Opened; rule: WrittenRule; ready: boolean } & Outcomes) {
-  const opened = useRef(first)
-  const busy = useRef(false)
-  const [last, setLast] = useState<{ yaml: string; text?: string; error?: Error; copying?: boolean }>()
-  const builtIn = replacesBuiltIn(first.group)
-  const savedName = opened.current.group.rules[first.index].alert
-  const yaml = ruleYAML(rule)
-  const outcome = last?.yaml === yaml ? last : undefined
-  const readOnly = useReadOnly(first)
-  const attempt = async (change: () => Promise<void>) => {
-    if (busy.current) return
-    busy.current = true
-    await change().catch((error: Error) => setLast({ yaml, error }))
-    busy.current = false
+// identityChange describes a change after which receivers and silences take the alert for another one. It is empty for other changes.
+function identityChange(before: WrittenRule, after: WrittenRule): string {
+  if (!before.alert) return ''
+  if (before.alert !== after.alert) return `Rename the alert ${before.alert} to ${after.alert}?`
+  return before.labels?.severity === after.labels?.severity ? '' : `Change the severity of ${before.alert} to ${after.labels?.severity ?? 'none'}?`
+}
+
+// addressOf has the parameters that open a saved rule.
+function addressOf({ namespace, group, index }: Opened): URLSearchParams {
+  const alert = group.rules[index].alert!
+  const nth = group.rules.slice(0, index).filter((r) => r.alert === alert).length
+  return new URLSearchParams({ file: namespace, group: group.name, alert, nth: String(nth) })
+}
+
+interface Props extends Outcomes {
+  form: Form; edit: RuleEdit; rule: WrittenRule; ready: boolean
+  onEdit(next: RuleEdit): void // after a save as a new alert
+}
+
+export function Saving({ form, edit, rule, ready, onEdit, onSaved, onRemoved }: Props) {
+  const { namespace, group } = edit.opened
+  const builtIn = replacesBuiltIn(group)
+  const readOnly = useReadOnly(edit.opened)
+  // While a save is under way, the next one changes what that one stores.
+  const submitted = useRef(edit.rule)
+  const copy = useRef<RuleEdit | undefined>(undefined)
+  const store = (target: RuleEdit, force = false) => {
+    submitted.current = rule
+    form.save(async () => {
+      await target.save(rule, force)
+      if (target === copy.current) copy.current = undefined
+      onEdit(target)
+      onSaved(addressOf(target.opened))
+    })
   }
   const save = async () => {
-    opened.current = await saveRule(opened.current, rule)
-    const { namespace, group, index } = opened.current
-    const nth = group.rules.slice(0, index).filter((r) => r.alert === rule.alert).length
-    setLast({ yaml, text: `Saved. The rule ${builtIn ? 'replaces the built-in one' : `is in the group ${group.name} of the namespace ${namespace}`}.` })
-    onSaved(new URLSearchParams({ file: namespace, group: group.name, alert: rule.alert!, nth: String(nth) }))
+    const target = (form.saving && copy.current) || edit
+    const change = identityChange(form.saving ? submitted.current : edit.rule, rule)
+    const question = `${change} ${resolves} It then fires anew, and a silence that names the old value no longer holds.`
+    if (!change || await ask({ title: 'Change the alert', question, verb: 'Change the alert', act: async () => {} })) store(target)
   }
-  const removal = (verb: string, question: string, remove: typeof deleteRule) => !readOnly && (
-    <button type="button" onClick={() => confirm(question) && void attempt(() => remove(opened.current).then(onRemoved))}>{verb}</button>
-  )
+  const saveAsNew = () => store(copy.current ??= edit.asNew())
+  const mayCopy = !readOnly && !builtIn && !!edit.rule.alert
+  const renamed = mayCopy && rule.alert !== '' && rule.alert !== edit.rule.alert
+  const status = [
+    form.stored && !form.changed && !form.saving && !form.error && `Saved. The rule ${builtIn ? 'replaces the built-in one' : `is in the group ${group.name} of the namespace ${namespace}`}.`,
+    form.saving && 'Saving…',
+    form.stored && `This form now edits ${edit.rule.alert}.`,
+    renamed && `“Save alert” renames ${edit.rule.alert}. “Save as a new alert” keeps it.`,
+  ]
+  const [copied, setCopied] = useState<{ yaml: string; text: string }>()
+  const yaml = ruleYAML(rule)
   // Over plain HTTP a page has no clipboard, so the text is shown too.
-  const copy = async () => {
-    const copied = await navigator.clipboard?.writeText(yaml).then(() => true, () => false)
-    setLast({ yaml, copying: true, text: `${copied ? 'Copied. Paste it' : 'Copy this'} into the rules of a group${builtIn ? ` named ${first.group.name}` : ''}.` })
+  const copyYAML = async () => {
+    const done = await navigator.clipboard?.writeText(yaml).then(() => true, () => false)
+    setCopied({ yaml, text: `${done ? 'Copied. Paste it' : 'Copy this'} into the rules of a group${builtIn ? ` named ${group.name}` : ''}.` })
   }
   return (
     <>
       <div class="toolbar">
-        {!readOnly && <button type="button" class="primary" disabled={!ready} onClick={() => void attempt(save)}>Save alert</button>}
-        <button type="button" disabled={!ready} onClick={() => void copy()}>Copy YAML</button>
-        {builtIn && removal('Turn off', `Turn off ${savedName}? You can restore the built-in rule later. ${resolves}`, turnOff)}
-        {opened.current.version && (builtIn
-          ? removal('Restore', `Discard the changes to ${savedName}, and restore the built-in rule?`, deleteRule)
-          : removal('Delete', `Delete the alert ${savedName}? ${resolves}`, deleteRule))}
+        {!readOnly && <button type="button" class="primary" disabled={!ready} onClick={() => void save()}>Save alert</button>}
+        {mayCopy && (
+          <button type="button" disabled={!ready || !renamed} title={renamed ? undefined : 'A new alert needs another name.'} onClick={saveAsNew}>Save as a new alert</button>
+        )}
+        <button type="button" disabled={!ready} onClick={() => void copyYAML()}>Copy YAML</button>
+        {!readOnly && <Removals edit={edit} onDone={() => { form.discard(); onRemoved() }} />}
         <a href="#/alerts">All alerts</a>
         <span class="note">{rule.alert === '' && 'The alert needs a name.'}</span>
       </div>
-      <p role="status">{visible(outcome?.text ?? '')}</p>
-      <Problem error={outcome?.error} />
-      {outcome?.copying && <textarea readOnly aria-label="YAML" rows={yaml.split('\n').length} value={yaml} onFocus={(e) => e.currentTarget.select()} />}
+      <p role="status">{visible([...status, copied?.yaml === yaml && copied.text].filter(Boolean).join(' '))}</p>
+      <FormProblem form={form} ways={{ 'Save mine anyway': () => store(edit, true) }} />
+      {copied?.yaml === yaml && <textarea readOnly aria-label="YAML" rows={yaml.split('\n').length} value={yaml} onFocus={(e) => e.currentTarget.select()} />}
+    </>
+  )
+}
+
+// Removals has the buttons that end an alert, or its changes.
+function Removals({ edit, onDone }: { edit: RuleEdit; onDone(): void }) {
+  const { alert } = edit.rule
+  const stored = !!edit.opened.version
+  const common = { danger: true, onDone }
+  if (!replacesBuiltIn(edit.opened.group)) {
+    return stored && <Action {...common} name="Delete" title="Delete the alert" verb="Delete permanently" question={`Delete the alert ${alert}? ${resolves}`} act={() => edit.remove()} />
+  }
+  const later = stored ? 'This discards the changes to it, such as its threshold. Restore brings back only the built-in rule.' : 'You can restore the built-in rule later.'
+  return (
+    <>
+      <Action {...common} name="Turn off" verb="Turn the alert off" question={`Turn off ${alert}? ${later} ${resolves}`} act={() => edit.turnOff()} />
+      {stored && <Action {...common} name="Restore" verb="Restore the built-in rule" question={`Discard the changes to ${alert}, and restore the built-in rule?`} act={() => edit.remove()} />}
     </>
   )
 }

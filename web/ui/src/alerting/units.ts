@@ -16,6 +16,9 @@ export function plainNumber(text: string): number | null {
   return Number.isFinite(value) ? value : null
 }
 
+// commaFault explains a number such as 1,5. The comma may separate decimals or thousands, so nothing guesses.
+export const commaFault = (typed: string) => (/\d,\d/.test(typed) ? 'Write the number without a comma. A point comes before decimals, as in 1.5.' : '')
+
 export const isUnknown = (unit: Unit) => unit === 'short' || unit === 'none'
 
 // thresholdPromQL translates 90%, 2GiB or 300ms. It returns null for a unit that the axis is not known to have.

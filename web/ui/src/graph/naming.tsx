@@ -1,10 +1,11 @@
 // Two components that ask the user for the name of a dashboard: the input field, and the form behind "Edit a copy".
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { nameFault, nameMax, viewLink } from './saved'
-import { Problem } from '../shared/parts'
+import { closing, FormProblem, useForm } from '../shared/form'
 import type { Content } from '../shared/view'
-import { createDashboard, useSaving } from './changes'
+import { DashboardEdit } from './edit'
+import { newID, withNewIDs } from './panelids'
+import { nameFault, nameMax, viewLink } from './saved'
 
 // NameField is the input for a dashboard's name, and takes the focus when it appears. nameFault says why the server would refuse a
 // name, or returns ''. The browser shows that text and does not submit the form.
@@ -22,19 +23,22 @@ export function NameField({ value, onInput }: { value: string; onInput(text: str
 // are those of the built-in dashboard.
 export function CopyForm({ title, content, onClose }: { title: string; content: Content; onClose(): void }) {
   const [name, setName] = useState(`Copy of ${title}`)
-  const { run, error } = useSaving()
+  const [{ edit, id }] = useState(() => ({ edit: new DashboardEdit(), id: newID() }))
+  const form = useForm(name, { place: ['builtin'] })
+  const { cancel, onKeyDown } = closing(form, onClose)
   const submit = (e: Event) => {
     e.preventDefault()
-    void run(async () => { location.hash = viewLink((await createDashboard(name.trim(), content)).name) })
+    const copy = { ...withNewIDs(content, id), name: name.trim() }
+    form.save(() => edit.save(`“${copy.name}” is created.`, copy), (view) => { location.hash = viewLink(view.name) })
   }
   return (
-    <form class="card" aria-label="Copy the dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+    <form class="card" aria-label="Copy the dashboard" onSubmit={submit} onKeyDown={onKeyDown}>
       <div class="view-fields">
         <NameField value={name} onInput={setName} />
         <button type="submit" class="primary">Save the copy</button>
-        <button type="button" onClick={onClose}>Cancel</button>
+        <button type="button" onClick={cancel}>Cancel</button>
       </div>
-      <Problem error={error} />
+      <FormProblem form={form} />
     </form>
   )
 }

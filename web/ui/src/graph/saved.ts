@@ -1,11 +1,13 @@
 // Views that are saved on the server: their API, and how they relate to the state of the Query page.
 
 import { forbids } from '../shared/access'
-import { get, send, type Access, type Labels } from '../shared/api'
+import { ApiError, get, send, type Access, type Labels } from '../shared/api'
+import { beginning } from '../shared/format'
 import { formatRoute, newPanel, type QueryState } from '../shared/route'
 import { formatDuration } from '../shared/time'
 import { applicationView, detailsOf, keepColumns, type Content, type SavedPanel } from '../shared/view'
 import { checkLink, checkView } from './checklink'
+import { withIDs } from './panelids'
 import { keepPanels } from './sections'
 
 interface Stamp { name: string; version: number; changed?: string; author?: string }
@@ -17,13 +19,28 @@ export const nameMax = 100 // characters, also of a title
 const path = (name: string) => 'views/' + encodeURIComponent(name)
 const ifMatch = (version?: number): Record<string, string> => (version ? { 'If-Match': `"${version}"` } : {})
 
-export const listViews = (signal: AbortSignal) => get<{ views: Entry[] }>('views', {}, signal)
-export const getView = (name: string, signal?: AbortSignal) => get<SavedView>(path(name), {}, signal)
+export const listViews = (signal?: AbortSignal) => get<{ views: Entry[] }>('views', {}, signal)
+export const getView = async (name: string, signal?: AbortSignal) => ({ data: withIDs((await get<SavedView>(path(name), {}, signal)).data) })
 export const deleteView = (view: Stamp) => send('DELETE', path(view.name), ifMatch(view.version))
+
+// findView returns nothing if there is no such view.
+export const findView = (name: string) => getView(name).then(({ data }) => data, (error) => {
+  if (error instanceof ApiError && error.status === 404) return undefined
+  throw error
+})
 
 // putView replaces one version of a view. Without a version it only creates.
 export const putView = (name: string, content: Content & { name?: string }, version?: number) =>
-  send<SavedView>('PUT', path(name), ifMatch(version), content)
+  send<SavedView>('PUT', path(name), ifMatch(version), content).then(({ data }) => withIDs(data), (error: Error) => {
+    if (/unknown field "id"/.test(error.message)) error.message = 'A node of an older release refuses the ids of panels. Save again when all nodes are upgraded.'
+    throw error
+  })
+
+// panelName names a panel in messages: by its title, or else by the first 40 characters of its first query.
+export const panelName = (panel: SavedPanel) => `“${panel.title || beginning(panel.queries[0], 40)}”`
+
+// newRefresh is how often a new dashboard refreshes.
+export const newRefresh = '1m'
 
 // nameFault says why a path cannot carry a name; it is empty if one can.
 export const nameFault = (name: string) => (/[/\\]|^\.\.?$/.test(name) ? 'A name may not be . or .., or have a / or \\.' : '')

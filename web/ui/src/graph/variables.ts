@@ -38,6 +38,13 @@ const references = (text = '') => (text.match(reference) ?? []).map((written) =>
 // needs lists the variables that the menu of a variable depends on.
 export const needs = (v: Variable) => [...references(v.match), ...references(v.regex)]
 
+// repeatedOver finds the variable over which Grafana repeats a panel. An import gives such a panel a menu of its own, with this ending.
+export const repeatedOver = (v: Variable, all: Variable[]) =>
+  all.slice(0, all.indexOf(v)).find((other) => other.kind && other.multiple && !v.multiple && v.name === `${other.name}_repeated`)
+
+// amongOffered forgets a choice that the menu no longer has.
+export const amongOffered = (v: Variable, menu: string[]): Variable => ({ ...v, values: v.values?.filter((value) => menu.includes(value)) })
+
 // textsKey is where Bindings have the names of a variable's values, in the same order, if the values have names.
 export const textsKey = (name: string) => `${name}:text`
 

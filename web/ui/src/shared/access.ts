@@ -24,7 +24,8 @@ export function chooseTenant(name: string) {
   location.reload()
 }
 
-function ask(): Promise<Reply<Access>> {
+// knownAccess asks the server only until it has one answer.
+export function knownAccess(): Promise<Reply<Access>> {
   asked ??= identify().catch((e) => {
     asked = undefined
     throw e
@@ -33,18 +34,18 @@ function ask(): Promise<Reply<Access>> {
 }
 
 // useAccess asks once while the application is open, and again only after a failure.
-export const useAccess = () => useLookup('access', ask, 5000)
+export const useAccess = () => useLookup('access', knownAccess, 5000)
 
 // useRestricted returns the access of a restricted caller, null for any other, and undefined until that is known.
 // A failure counts as no restriction, since the server enforces it anyway.
 export function useRestricted(): Access | null | undefined {
-  const { data, loading } = useLookup('access', ask)
+  const { data, loading } = useLookup('access', knownAccess)
   if (loading) return undefined
   return data?.restricted ? data : null
 }
 
 // isRestricted is for requests that a restricted caller leaves out.
-export const isRestricted = () => ask().then(({ data }) => !!data.restricted, () => false)
+export const isRestricted = () => knownAccess().then(({ data }) => !!data.restricted, () => false)
 
 // scrapesOf says why a tenant sees nothing that the server scrapes; it is empty if it does.
 export const scrapesOf = (a?: Access) =>

@@ -7,9 +7,11 @@
 // A save whose response was lost is sent again by the user. The form's own code has to make that store one thing.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { ApiError } from './api'
+import { ApiError, NoResponse } from './api'
+import { visible } from './format'
 import { askToDiscard, watchForm } from './leaving'
 import { Problem } from './parts'
+import './form.css'
 
 // Conflict says that somebody else has changed the same thing.
 export class Conflict extends ApiError {
@@ -32,7 +34,7 @@ const patienceMs = 60_000
 // inTime ends the wait for a server that hangs, so that later saves get their turn.
 function inTime<T>(work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('The server has not answered within a minute.')), patienceMs)
+    const timer = setTimeout(() => reject(new NoResponse('The server has not responded in a minute.')), patienceMs)
     work.then(resolve, reject).finally(() => clearTimeout(timer))
   })
 }
@@ -80,7 +82,7 @@ export type Form = ReturnType<typeof useForm>
 export function useForm(typed: unknown, { untouched, place }: Options = {}) {
   const text = JSON.stringify(typed) ?? ''
   // The listeners of the window and a running save read these between two renders.
-  const held = useRef({ first: text, typed: text, settled: undefined as string | undefined, open: true }).current
+  const held = useRef({ first: text, typed: text, settled: undefined as string | undefined, stored: false, open: true }).current
   held.typed = text
   if (untouched !== undefined) held.first = JSON.stringify(untouched)
   const changed = () => halfTyped.size > 0 || held.typed !== (held.settled ?? held.first)
@@ -97,6 +99,7 @@ export function useForm(typed: unknown, { untouched, place }: Options = {}) {
   const save = <T,>(store: () => Promise<T>, done?: (result: T) => void) => run(text, async () => {
     const result = await store()
     held.settled = text
+    held.stored = true
     if (held.open && !changed()) done?.(result)
   })
   // discard gives the changes up without a question, as when the edited thing is deleted.
@@ -110,7 +113,7 @@ export function useForm(typed: unknown, { untouched, place }: Options = {}) {
     discard()
     return true
   }
-  return { ...outcome, changed: changed(), save, discard, mayClose }
+  return { ...outcome, changed: changed(), stored: held.stored, save, discard, mayClose }
 }
 
 // closing returns the handlers of a form that Cancel and Escape close.
@@ -125,7 +128,14 @@ export function FormProblem({ form: { error }, ways = {} }: { form: Pick<Form, '
   return (
     <>
       <Problem error={error} />
-      {offered.length > 0 && <p class="toolbar">{offered.map(([text, way]) => <button key={text} type="button" onClick={way}>{text}</button>)}</p>}
+      {error instanceof NoResponse && <p class="note">The form keeps what you have typed. Try again: that stores nothing twice.</p>}
+      {offered.length > 0 && <p class="toolbar">{offered.map(([text, way]) => <button key={text} type="button" onClick={way}>{visible(text)}</button>)}</p>}
     </>
   )
+}
+
+// Progress tells of a save that takes long, and of one after which the form has stayed open because the user typed on.
+export function Progress({ form: { saving, stored, changed, error } }: { form: Form }) {
+  const text = saving ? 'Saving…' : stored && changed && !error ? 'The form now edits what you have stored. Your later changes need another save.' : ''
+  return <p class="note form-progress" role="status">{text}</p>
 }

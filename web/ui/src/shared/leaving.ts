@@ -15,6 +15,9 @@ export function watchForm(form: OpenForm) {
 // The browser's own dialog blocks the page. So the answer is there before a navigation removes the form.
 export const askToDiscard = () => confirm('Discard your unsaved changes?')
 
+// mayCloseForms is for a button outside a form that closes the form.
+export const mayCloseForms = () => ![...openForms].some((form) => form.changed()) || askToDiscard()
+
 function placeIn(address: string, names: string[]): string {
   const [page, ...query] = new URL(address).hash.split('?')
   const parameters = new URLSearchParams(query.join('?'))

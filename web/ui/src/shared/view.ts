@@ -77,6 +77,7 @@ export interface Look extends Details {
 }
 
 export interface SavedPanel extends Look {
+  id?: string // see graph/panelids.ts
   title?: string; queries: string[]; show?: View; drawing?: Drawing; unit?: string; exemplars?: boolean; week?: boolean
 }
 export interface Content {

@@ -83,14 +83,22 @@ async function adjust(s) {
   page.tolerant = true
   group.rules.shift()
   await call(s, 'config/v1/rules/shop', JSON.stringify(group))
-  await save(page, 'The group has changed')
+  await field(page, 'Threshold').fill('96')
+  await save(page)
+  group.rules[1].expr = 'queue > 96 unless paused'
   deepStrictEqual(await stored(s, 'shop'), { shop: [group] })
-  page.on('dialog', (dialog) => dialog.accept())
-  const refused = page.waitForResponse((response) => response.status() === 412)
-  await press(page, button(page, 'Delete'))
-  await refused
+  group.rules[1].for = '2m'
+  await call(s, 'config/v1/rules/shop', JSON.stringify(group))
+  await save(page, 'Somebody has changed the alert Twice')
+  const remove = async () => {
+    await press(page, button(page, 'Delete'))
+    await press(page, button(page, 'Delete permanently'))
+  }
+  await remove()
+  await page.getByRole('dialog').getByText('Somebody has changed').waitFor()
+  deepStrictEqual(await stored(s, 'shop'), { shop: [group] })
   await page.reload()
-  await press(page, button(page, 'Delete'))
+  await remove()
   await page.waitForURL(/#\/alerts$/)
   deepStrictEqual(await stored(s, 'shop'), { shop: [{ ...group, rules: [group.rules[0]] }] })
   await s.go(page, '#/rules?expr=queue>1')

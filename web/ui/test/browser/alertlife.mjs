@@ -22,9 +22,10 @@ async function save(page, fields) {
 }
 
 async function remove(page, verb) {
-  const question = page.waitForEvent('dialog').then((dialog) => dialog.accept().then(() => dialog.message()))
   await push(page, verb)
-  match(await question, verb === 'Restore' ? /Discard the changes/ : /receivers get "resolved"/)
+  const dialog = page.getByRole('dialog')
+  match(await dialog.innerText(), verb === 'Restore' ? /Discard the changes/ : /receivers get "resolved"/)
+  await press(page, dialog.getByRole('button').last())
   await page.waitForURL(/#\/alerts$/)
 }
 

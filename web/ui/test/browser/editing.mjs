@@ -12,8 +12,10 @@ const stepsMax = 12
 const memory = '1 - node_memory_MemAvailable_bytes{instance="$instance"} / node_memory_MemTotal_bytes'
 
 const path = (s, name) => `${s.base}api/v1/views/${encodeURIComponent(name)}`
+// stored leaves out what each save may set.
 const stored = async (s, name) => {
   const { version, changed, ...content } = (await (await fetch(path(s, name))).json()).data ?? {}
+  for (const panel of content.panels ?? []) delete panel.id
   return content
 }
 const shop = {
@@ -197,7 +199,7 @@ async function twoPeople(s) {
   await button(ann, 'Save').click()
   await shows(ann, ['Load', 'RAM', 'Bob’s'])
   await button(bob, 'Save').click()
-  await bob.getByText('changed or removed the same panel').waitFor()
+  await bob.getByText('changed the panel “RAM”').waitFor()
   await button(bob, 'Save mine as a new panel').click()
   await shows(wall, ['Load', 'RAM', 'Bob’s', 'Used'])
 }
@@ -240,10 +242,11 @@ async function settings(s) {
   await field(page, 'instance').selectOption('web-2')
   await link(page, 'Settings').click()
   await field(page, 'Dashboard name').fill('Renamed')
-  await field(page, 'Opens from').fill('soon')
+  const from = page.getByRole('group', { name: 'Opens with the range' }).getByLabel('From')
+  await from.fill('soon')
   await button(page, 'Save').click()
   await page.getByText('“soon” is not a time').waitFor()
-  await field(page, 'Opens from').fill('now-6h')
+  await from.fill('now-6h')
   await page.getByLabel('Open with the values').check()
   await button(page, 'Save').click()
   await link(page, 'Settings').waitFor()

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { hasWords } from '../../shared/data'
 import { count, counted, visible } from '../../shared/format'
 import type { Variable } from '../../shared/view'
-import { boundValues, choose, isAll, textsKey, usable, type Bindings } from '../../graph/variables'
+import { amongOffered, boundValues, choose, isAll, repeatedOver, textsKey, usable, type Bindings } from '../../graph/variables'
 
 export { loadMenus } from './offers'
 
@@ -14,7 +14,8 @@ const searchFromValues = 10
 export function Choices({ all, offers, onChange }: { all: Variable[]; offers?: Bindings; onChange(next: Variable[]): void }) {
   return (
     <div class="toolbar variables" role="group" aria-label="Variables">
-      {usable(all).filter((v) => !v.hidden).map((v) => {
+      {usable(all).filter((v) => !v.hidden).map((own) => {
+        const v = repeatedOver(own, all) ? amongOffered(own, offers?.get(own.name) ?? []) : own
         const Menu = v.kind === 'text' ? TypedValue : v.multiple ? SeveralValues : OneValue
         // A chosen value stays in the menu without samples, as that of a host that is down.
         const offered = [...new Set([...(offers?.get(v.name) ?? []), ...(v.values ?? [])])]

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { useHalfTyped } from '../../shared/form'
 
 interface FieldProps { label: string; value?: string | number; hint?: string; numeric?: boolean; onSet(text: string): void }
 
@@ -9,12 +10,14 @@ interface FieldProps { label: string; value?: string | number; hint?: string; nu
 export function Field({ label, value = '', hint, numeric, onSet }: FieldProps) {
   const [text, setText] = useState(String(value))
   useEffect(() => setText(String(value)), [value])
+  const [typing, setTyping] = useState(false)
+  useHalfTyped(typing && text !== String(value))
   const kind = numeric ? ({ type: 'number', step: 'any' } as const) : ({ type: 'text' } as const)
   return (
     <label>
       {label}
       <input {...kind} value={text} placeholder={hint} spellcheck={false} autocapitalize="off"
-        onInput={(e) => setText(e.currentTarget.value)} onChange={(e) => onSet(e.currentTarget.value.trim())} />
+        onInput={(e) => { setText(e.currentTarget.value); setTyping(true) }} onChange={(e) => { setTyping(false); onSet(e.currentTarget.value.trim()) }} />
     </label>
   )
 }

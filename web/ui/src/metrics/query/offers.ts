@@ -4,7 +4,7 @@ import { ApiError, post, queryInstant, type Point, type Reply, type Series } fro
 import { series } from '../../shared/data'
 import { counted } from '../../shared/format'
 import type { Variable } from '../../shared/view'
-import { boundValues, fill, fillText, isAll, needs, textsKey, usable, type Bindings, type Clock } from '../../graph/variables'
+import { amongOffered, boundValues, fill, fillText, isAll, needs, repeatedOver, textsKey, usable, type Bindings, type Clock } from '../../graph/variables'
 import type { Offer } from './regex'
 
 const valuesMax = 10_000 // of one menu
@@ -50,6 +50,8 @@ export async function loadMenus(all: Variable[], clock: Clock, signal: AbortSign
   const bindings: Bindings = new Map(usable(all).map((v) => [v.name, []]))
   const warnings: string[] = []
   const offer = async (v: Variable): Promise<Offer[]> => {
+    const over = repeatedOver(v, all)
+    if (over) return (bindings.get(over.name) ?? []).map((value, i) => ({ value, text: bindings.get(textsKey(over.name))?.[i] }))
     const reply = await candidates(v, fill(v.match ?? '', bindings, clock, all).expr, clock, signal)
     warnings.push(...(reply.warnings ?? []).map((text) => `The menu ${v.name} has ${counted(reply.data.length, 'value')}: ${text}`))
     if (!v.regex || reply.data.length === 0) return reply.data.map((value) => ({ value }))
@@ -57,7 +59,8 @@ export async function loadMenus(all: Variable[], clock: Clock, signal: AbortSign
   }
   const loading = new Map<string, Promise<void>>()
   const load = async (v: Variable) => {
-    await Promise.all(needs(v).map((name) => loading.get(name)))
+    const over = repeatedOver(v, all)
+    await Promise.all((over ? [over.name] : needs(v)).map((name) => loading.get(name)))
     const offers = await offer(v).catch((error: Error) => {
       // As in Grafana, a mistake in one menu leaves the rest of the dashboard working.
       if (v.kind && error instanceof ApiError && error.kind === 'bad_data') {
@@ -67,9 +70,9 @@ export async function loadMenus(all: Variable[], clock: Clock, signal: AbortSign
       if (!signal.aborted) error.message = `the menu ${v.name}: ${error.message}`
       throw error
     })
-    const menu = [...new Set((v.descending ? offers.toReversed() : offers).map((o) => o.value))]
+    const menu = [...new Set((v.descending && !over ? offers.toReversed() : offers).map((o) => o.value))]
     offered.set(v.name, menu)
-    bindings.set(v.name, boundValues(v, menu))
+    bindings.set(v.name, boundValues(over ? amongOffered(v, menu) : v, menu))
     const names = new Map(Object.entries(v.names ?? {}))
     for (const { value, text } of offers) if (text) names.set(value, text)
     if (names.size === 0) return

@@ -7,6 +7,7 @@ import { midnightMs, type Range } from '../../graph/answers'
 import { withMetric } from '../../graph/variables'
 import { ApiError } from '../../shared/api'
 import type { Pace } from '../../graph/results'
+import { mayCloseForms } from '../../shared/leaving'
 import { giveUpMs, retryMs, useStanding } from '../../shared/load'
 import { PanelView, useForms } from './panel'
 import { Problem } from '../../shared/parts'
@@ -181,7 +182,7 @@ export function QueryPage({ route }: { route: Route }) {
     <>
       {toolbar(<>
         <button type="button" aria-expanded={defining} onClick={() => setDefining(!defining)}>Variables…</button>
-        {!restricted && <button type="button" ref={saver} aria-expanded={saving} onClick={() => setSaving(!saving)}>Add to dashboard…</button>}
+        {!restricted && <button type="button" ref={saver} aria-expanded={saving} onClick={() => mayCloseForms() && setSaving(!saving)}>Add to dashboard…</button>}
       </>)}
       {saving && forms.data && <forms.data.SaveForm state={state} bindings={menus.bindings} onChange={change} onClose={closeForm} />}
       <Problem error={forms.error} />

@@ -1,11 +1,14 @@
 // The form of the Query page that adds its panels to a dashboard. It never replaces a panel.
 
 import { useState } from 'preact/hooks'
-import { listViews, mayNotSave, nameMax, toContent, viewLink, type SavedView } from '../../graph/saved'
+import { DashboardEdit, waysOn, type Way } from '../../graph/edit'
+import { newID, withNewIDs } from '../../graph/panelids'
+import { checkParses } from '../../graph/parsing'
+import { findView, listViews, mayNotSave, nameMax, newRefresh, toContent, viewLink } from '../../graph/saved'
 import { fill, type Bindings } from '../../graph/variables'
-import { createDashboard, updateDashboard, useSaving } from '../../graph/changes'
 import { NameField } from '../../graph/naming'
 import { useAccess } from '../../shared/access'
+import { closing, FormProblem, Mistake, Progress, useForm } from '../../shared/form'
 import { beginning, counted, visible } from '../../shared/format'
 import { useLookup } from '../../shared/load'
 import { Problem } from '../../shared/parts'
@@ -18,34 +21,42 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const list = useLookup('views', listViews)
   const [target, setTarget] = useState('') // empty for a new dashboard
   const [name, setName] = useState('')
-  const { run, error, dismiss } = useSaving()
+  // Each target keeps its edit, so that a repeated save finds what an earlier one has stored.
+  const [{ id, edits }] = useState(() => ({ id: newID(), edits: new Map([['', new DashboardEdit()]]) }))
+  // The titles are kept in the address, with the rest of the page.
+  const form = useForm([target, target ? '' : name], { place: [] })
+  const { cancel, onKeyDown } = closing(form, onClose)
   // A range that was zoomed into would show the past for ever.
-  const content = toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' })
+  const content = withNewIDs(toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' }), id)
   const fault = content.panels.length === 0 ? 'Write an expression first.' : ''
 
-  const withPanels = (view: SavedView) => {
+  const add = async (way?: Way) => {
+    if (!edits.has(target)) {
+      const found = await findView(target)
+      if (!found) throw new Mistake(`Somebody has deleted or renamed the dashboard “${target}”. Choose another.`)
+      edits.set(target, new DashboardEdit(found))
+    }
+    const edit = edits.get(target)!
+    const view = edit.seen!
     const lacking = new Map([...(bindings ?? [])].filter(([variable]) => !view.variables?.some((v) => v.name === variable)))
     const added = content.panels.map((p) => ({ ...p, queries: p.queries.map((text) => fill(text, lacking, null, state.variables).expr) }))
-    return { ...view, panels: [...view.panels, ...added] }
+    return edit.save(`The Query page has added ${counted(added.length, 'panel')}.`, { panels: [...view.panels, ...added] }, way)
   }
-  const save = async () => {
-    const view = await (target ? updateDashboard(target, `The Query page has added ${counted(content.panels.length, 'panel')}.`, withPanels) : createDashboard(name.trim(), content))
-    location.hash = viewLink(view.name)
-  }
-  const submit = (e: Event) => {
-    e.preventDefault()
-    void run(save)
-  }
+  const create = (way?: Way) => edits.get('')!.save(`“${name.trim()}” is created.`, { ...content, name: name.trim(), refresh: content.refresh || newRefresh }, way)
+  const save = (way?: Way) => form.save(async () => {
+    await checkParses(content.panels.flatMap((p) => p.queries), { variables: state.variables, bindings })
+    return (target ? add(way) : create(way)).finally(list.again)
+  }, (view) => { location.hash = viewLink(view.name) })
   const retitle = (i: number, title: string) => onChange({ ...state, panels: state.panels.with(i, { ...state.panels[i], title }) })
   const outcome = target
     ? `The dashboard keeps its panels, range and menus.${content.variables ? ' A variable that it lacks is replaced by its present value.' : ''}`
     : `It opens with the last ${content.from!.slice('now-'.length)}, for all users of this tenant.`
   if (refusal) return <p class="warning" role="status">{refusal}</p>
   return (
-    <form class="card saving" aria-label="Add to a dashboard" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+    <form class="card saving" aria-label="Add to a dashboard" onSubmit={(e) => { e.preventDefault(); save() }} onKeyDown={onKeyDown}>
       <label>
         Add to
-        <select value={target} onChange={(e) => { setTarget(e.currentTarget.value); dismiss() }}>
+        <select value={target} onChange={(e) => { setTarget(e.currentTarget.value); form.dismiss() }}>
           <option value="">a new dashboard</option>
           {list.data?.views.filter((v) => !v.error).map((v) => <option key={v.name} value={v.name}>{visible(v.name)}</option>)}
         </select>
@@ -59,10 +70,12 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
           </label>
         ))}
       </div>
-      <Problem error={error ?? list.error} />
+      <FormProblem form={form} ways={waysOn(form.error, save)} />
+      <Problem error={form.error ? undefined : list.error} />
+      <Progress form={form} />
       <div class="toolbar">
         <button type="submit" class="primary" disabled={fault !== '' || !bindings}>{target ? 'Add to the dashboard' : 'Save the dashboard'}</button>
-        <button type="button" onClick={onClose}>Cancel</button>
+        <button type="button" onClick={cancel}>Cancel</button>
         <span class="note" role="status">{fault || outcome}</span>
       </div>
     </form>

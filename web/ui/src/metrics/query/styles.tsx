@@ -46,9 +46,11 @@ function withNewStep(unit: string, steps: Step[] = []): Step[] {
 interface StyleProps { style: Style; unit: string; set(change: Style): void }
 
 export function ThresholdFields({ style, unit, set }: StyleProps) {
-  const fields = (step: Step, setStep: (change: Partial<Step>) => void) => (
+  // The thresholds follow a new unit one by one. To sort them in between would swap them.
+  const fields = (step: Step, setStep: (change: Partial<Step>) => void, i: number) => (
     <>
-      <BoundField label="Threshold from" unit={unit} value={step.from} hint="base" onSet={(from) => setStep({ from })} />
+      <BoundField label="Threshold from" unit={unit} value={step.from} hint="base"
+        onSet={(from, reread) => (reread ? set({ steps: style.steps!.with(i, { ...step, from }) }) : setStep({ from }))} />
       <Pick label="Level" value={step.level} names={levelNames} onSet={(level) => setStep({ level: level as Level })} />
     </>
   )

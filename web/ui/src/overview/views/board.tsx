@@ -16,6 +16,7 @@ import { useTimes, type Times } from '../../metrics/query/query'
 import { useQuestions } from '../../metrics/query/questions'
 import { useAccess } from '../../shared/access'
 import { series } from '../../shared/data'
+import { mayCloseForms } from '../../shared/leaving'
 import { useLookup } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, newPanel, type QueryState, type Route } from '../../shared/route'
@@ -23,7 +24,8 @@ import { useChange } from '../../shared/store'
 import { parseTime } from '../../shared/time'
 import { DeploymentList, findDeployments } from './deployments'
 import { CopyForm } from '../../graph/naming'
-import { Panels, type Editing, type Placed } from './panels'
+import type { Arrangeable } from './order'
+import { Panels, type Editing } from './panels'
 import type { Shared } from './shown'
 import { useSticky } from './steady'
 import { useTabTitle } from './tab'
@@ -61,12 +63,12 @@ interface BoardProps extends Editing {
   edit?: string // the text of the button that copies a built-in dashboard
   tools?: ComponentChildren // the buttons of a saved dashboard
   editor?(shared: Shared): ComponentChildren // takes the place of the panels
-  onArrange?(panels: Placed[]): Promise<void>
+  arrangeable?: Arrangeable
 }
 
 // Board has no state of its own for the times and the variables. It writes each change to the URL, and renders from there.
 export function Board(props: BoardProps) {
-  const { title, own, route, edit, instead, keepValues, parents, subject, rollouts, instances, tools, editor, menuFor, returnTo, onArrange } = props
+  const { title, own, route, edit, instead, keepValues, parents, subject, rollouts, instances, tools, editor, menuFor, returnTo, arrangeable } = props
   const state = useMemo(() => withAddress(own, route.parameters, keepValues), [own, route])
   // address returns the URL for a state. It has the chosen values, and those times that differ from the dashboard's own.
   const address = (next: QueryState) => {
@@ -110,8 +112,10 @@ export function Board(props: BoardProps) {
       <div class="toolbar view-head">
         <h2><a href="#/views">Dashboards</a> / {parents?.(place).map(([text, link]) => <><a href={link}>{text}</a> / </>)}{title}</h2>
         {tools}
-        {onArrange && <button type="button" ref={arranger} aria-expanded={arranging} onClick={() => setArranging(!arranging)}>Reorder</button>}
-        {edit && <button type="button" disabled={!!(refusal || instead)} title={refusal} aria-expanded={copying} onClick={() => setCopying(!copying)}>{edit}</button>}
+        {arrangeable && (
+          <button type="button" ref={arranger} disabled={arrangeable.old} aria-expanded={arranging} onClick={() => mayCloseForms() && setArranging(!arranging)}>Reorder</button>
+        )}
+        {edit && <button type="button" disabled={!!(refusal || instead)} title={refusal} aria-expanded={copying} onClick={() => mayCloseForms() && setCopying(!copying)}>{edit}</button>}
       </div>
       {refusal && <p class="note">{refusal}</p>}
       {copying && <CopyForm title={title} content={toContent({ ...own, variables: state.variables })} onClose={() => setCopying(false)} />}
@@ -124,7 +128,7 @@ export function Board(props: BoardProps) {
       {deployments.data && <DeploymentList all={deployments.data} word={rollouts ? 'rollout' : 'deployment'} />}
       {editor?.(shared) || instead || (
         <Panels {...shared} menuFor={menuFor} returnTo={returnTo}
-          arranging={arranging && onArrange ? { onSave: onArrange, onClose } : undefined} />
+          arranging={arranging && arrangeable ? { ...arrangeable, onClose } : undefined} />
       )}
     </>
   )

@@ -1,8 +1,11 @@
 // The import of a Grafana dashboard. The server converts it, and reports what it left out or changed.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { nameFault, nameMax, viewLink } from '../../graph/saved'
+import { record, type Change } from '../../graph/changes'
+import { findView, nameFault, nameMax, viewLink, type SavedView } from '../../graph/saved'
+import { undo } from '../../graph/undo'
 import { ApiError, read, request } from '../../shared/api'
+import { closing, FormProblem, hasStatus, useForm, useSaves } from '../../shared/form'
 import { counted, visible } from '../../shared/format'
 import { manualLink } from '../../shared/manuallinks'
 import { Card, Problem } from '../../shared/parts'
@@ -11,17 +14,32 @@ interface Note { kind: 'left_out' | 'changed' | 'redrawn'; subject: string; titl
 interface Report {
   name: string; action: keyof typeof outcomes; renamed_from?: string
   panels: number; kept: number; changed: number; left_out: number; notes: Note[]
+  overwritten?: Change // not from the server: what Undo takes back
 }
 
 const outcomes = { created: 'is imported', updated: 'is updated', unchanged: 'is up to date', replaced: 'is replaced' }
 const mebibytesMax = 8
 
-async function upload(body: Blob, name: string, overwrite: boolean): Promise<Report> {
+async function upload(body: Blob, name: string, flags: Record<string, string> = {}): Promise<Report> {
   // A browser may lose the server's refusal while it still sends.
   if (body.size > mebibytesMax * 2 ** 20) throw new ApiError(`A Grafana dashboard may have at most ${mebibytesMax} MiB.`, 'too_large', 413)
-  const parameters = new URLSearchParams({ ...(name && { name }), ...(overwrite && { overwrite: 'true' }) })
+  const parameters = new URLSearchParams({ ...(name && { name }), ...flags })
   const response = await request(`./api/v1/import/grafana?${parameters}`, { method: 'POST', body, headers: { 'Content-Type': 'application/json' } })
   return (await read<Report>(response)).data
+}
+
+// overwrite keeps the dashboard that it replaces for Undo. It notes that dashboard in replaced first, since after a lost response the
+// next attempt finds only the import.
+async function overwrite(body: Blob, name: string, replaced: Map<string, SavedView>): Promise<Report> {
+  const planned = await upload(body, name, { overwrite: 'true', dry_run: 'true' })
+  const present = planned.action === 'replaced' && await findView(planned.name).catch((error) => {
+    if (!hasStatus(error, 500)) throw error // A damaged dashboard has no content to bring back.
+  })
+  if (present) replaced.set(present.name, present)
+  const report = await upload(body, name, { overwrite: 'true' })
+  const before = replaced.get(report.name)
+  const after = before && await findView(report.name)
+  return after ? { ...report, action: 'replaced', overwritten: await record(`An import has replaced “${report.name}”.`, { before, after }) } : report
 }
 
 export function Import({ onImported, onClose }: { onImported(): void; onClose(): void }) {
@@ -30,47 +48,46 @@ export function Import({ onImported, onClose }: { onImported(): void; onClose():
     setReport(next)
     onImported()
   }
-  return report ? <Outcome report={report} onAnother={() => setReport(undefined)} /> : <ImportForm onDone={done} onClose={onClose} />
+  return report ? <Outcome report={report} onUndone={onImported} onAnother={() => setReport(undefined)} /> : <ImportForm onDone={done} onClose={onClose} />
 }
 
 function ImportForm({ onDone, onClose }: { onDone(report: Report): void; onClose(): void }) {
-  const [source, setSource] = useState<Blob>()
+  // turn tells one file or text from the one before it.
+  const [source, setSource] = useState<{ body: Blob; turn: number }>()
   const [name, setName] = useState('')
-  const [busy, setBusy] = useState(false)
-  const [error, setError] = useState<Error>()
+  const [replaced] = useState(() => new Map<string, SavedView>())
+  const form = useForm([source?.turn, name])
+  const { cancel, onKeyDown } = closing(form, onClose)
   const file = useRef<HTMLInputElement>(null)
   const pasted = useRef<HTMLTextAreaElement>(null)
   useEffect(() => file.current?.focus(), [])
   // The form never holds both a file and a text.
   const take = (next: Blob | undefined, other: { value: string }) => {
     other.value = ''
-    setSource(next)
-    setError(undefined)
+    setSource(next?.size ? { body: next, turn: (source?.turn ?? 0) + 1 } : undefined)
+    form.dismiss()
   }
-  const run = async (e: Event, overwrite = false) => {
+  const submit = (e: Event) => {
     e.preventDefault()
-    if (busy) return
-    setBusy(true)
-    setError(undefined)
-    await upload(source!, name.trim(), overwrite).then(onDone, setError)
-    setBusy(false)
+    form.save(() => upload(source!.body, name.trim()), onDone)
   }
+  const overwriting = hasStatus(form.error, 409) || (!!form.error && replaced.size > 0)
   const fault = nameFault(name.trim())
   return (
     <Card title="Import a Grafana dashboard" aside={<a href={manualLink('metrics/FROM-GRAFANA')}>What is imported?</a>}>
-      <form class="saving" onSubmit={run} onKeyDown={(e) => e.key === 'Escape' && onClose()}>
+      <form class="saving" onSubmit={submit} onKeyDown={onKeyDown}>
         <label>YAML or JSON file<input ref={file} type="file" accept=".json,.yaml,.yml" onChange={(e) => take(e.currentTarget.files?.[0], pasted.current!)} /></label>
         <label>Or paste JSON<textarea ref={pasted} rows={4} wrap="off" spellcheck={false} onInput={(e) => take(new Blob([e.currentTarget.value]), file.current!)} /></label>
         <label>
           Dashboard name
-          <input maxLength={nameMax} placeholder="its title in Grafana" value={name} onInput={(e) => { setName(e.currentTarget.value); setError(undefined) }} />
+          <input maxLength={nameMax} placeholder="its title in Grafana" value={name} onInput={(e) => { setName(e.currentTarget.value); form.dismiss() }} />
         </label>
-        <Problem error={error} />
+        <FormProblem form={form} />
         <div class="toolbar">
           <button type="submit" class="primary" disabled={!source || fault !== ''}>Import the dashboard</button>
-          {error instanceof ApiError && error.status === 409 && <button type="button" class="danger" onClick={(e) => void run(e, true)}>Overwrite</button>}
-          <button type="button" onClick={onClose}>Cancel</button>
-          <span class="note" role="status">{busy ? 'Importing…' : fault || 'Importing a dashboard again updates it.'}</span>
+          {overwriting && <button type="button" class="danger" onClick={() => form.save(() => overwrite(source!.body, name.trim(), replaced), onDone)}>Overwrite</button>}
+          <button type="button" onClick={cancel}>Cancel</button>
+          <span class="note" role="status">{form.saving ? 'Importing…' : fault || 'Importing a dashboard again updates it.'}</span>
         </div>
       </form>
     </Card>
@@ -84,9 +101,17 @@ function subject({ subject, title, section }: Note): string {
   return subject === 'variable' ? `Variable ${title}` : 'The dashboard'
 }
 
-function Outcome({ report, onAnother }: { report: Report; onAnother(): void }) {
+function Outcome({ report, onAnother, onUndone }: { report: Report; onAnother(): void; onUndone(): void }) {
+  const undoing = useSaves()
+  const [undone, setUndone] = useState(false)
+  const takeBack = () => undoing.run('undo', async () => {
+    await undo(report.overwritten!)
+    setUndone(true)
+    onUndone()
+  })
   const opener = useRef<HTMLAnchorElement>(null)
   useEffect(() => opener.current?.focus(), [])
+  if (undone) return <p class="note" role="status">The import is undone: <a href={viewLink(report.name)}>{visible(report.name)}</a> is back.</p>
   return (
     <Card title={`“${report.name}” ${outcomes[report.action]}`} class={report.kept < report.panels ? 'imported verdict warn' : 'imported verdict'}>
       <p role="status">{counted(report.panels, 'panel')}: <b>{report.kept} kept</b>, {report.changed} changed, {report.left_out} left out.</p>
@@ -94,7 +119,9 @@ function Outcome({ report, onAnother }: { report: Report; onAnother(): void }) {
       <div class="toolbar">
         <a class="button primary" ref={opener} href={viewLink(report.name)}>Open the dashboard</a>
         <button type="button" onClick={onAnother}>Import another</button>
+        {report.overwritten && <button type="button" onClick={takeBack}>Undo</button>}
       </div>
+      <Problem error={undoing.error} />
       {Object.entries(headings).map(([kind, heading]) => {
         const notes = report.notes.filter((note) => note.kind === kind)
         return notes.length > 0 && (

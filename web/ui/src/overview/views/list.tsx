@@ -1,40 +1,51 @@
 // The list of views, where they are created, imported, renamed and deleted.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { useChanges, type Change } from '../../graph/changes'
+import { applicationsViewLink, hostsViewLink, kubernetesViewLink, listViews, mayNotSave, nodeViewLink, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
+import { deleteDashboard, undo } from '../../graph/undo'
 import { useAccess } from '../../shared/access'
-import { ApiError } from '../../shared/api'
+import { Action } from '../../shared/action'
 import { useHasApplications, useHasKubernetes } from '../../shared/applications'
 import { hasWords } from '../../shared/data'
-import { counted, visible } from '../../shared/format'
+import { useSaves } from '../../shared/form'
+import { count, counted, visible } from '../../shared/format'
+import { mayCloseForms } from '../../shared/leaving'
 import { useData } from '../../shared/load'
 import { Card, Problem } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
-import { deleteDashboard, undo, updateDashboard, useChanges } from '../../graph/changes'
 import { Import } from './import'
+import { RenameForm } from './rename'
 import { useTabTitle } from './tab'
-import { applicationsViewLink, hostsViewLink, kubernetesViewLink, listViews, mayNotSave, nameFault, nameMax, nodeViewLink, servicesViewLink, viewLink, type Entry } from '../../graph/saved'
+
+const firstRows = 200
+const byName = new Intl.Collator()
 
 export function ViewList() {
-  const { data, error, again } = useData('views', listViews)
+  const { data, error, again, old } = useData('views', listViews)
   const refusal = mayNotSave(useAccess().data)
   const applications = useHasApplications()
   const kubernetes = useHasKubernetes()
   useTabTitle('Dashboards')
   const [search, setSearch] = useState('')
   const [done, setDone] = useState('')
-  const [failed, setFailed] = useState<Error>()
+  const [rows, setRows] = useState(firstRows)
   const status = useRef<HTMLDivElement>(null)
-  const act = async (work: Promise<unknown>, text = '') => {
-    setDone('')
-    setFailed(undefined)
-    await work.then(() => setDone(text), (e: Error) => setFailed(e instanceof ApiError && [404, 412].includes(e.status)
-      ? new ApiError('Somebody has changed this dashboard in the meantime. The list shows its current state.', 'conflict', e.status) : e))
+  const report = (text = '') => {
+    setDone(text)
     status.current?.focus()
     again()
   }
-  const all = data?.views ?? []
-  const shown = all.filter((v) => hasWords(v.name, search)).sort((a, b) => a.name.localeCompare(b.name))
+  const undoing = useSaves()
+  // The second half of a double click would meet the next change, which has moved up.
+  const takeBack = (change: Change, e: MouseEvent) => e.detail < 2 && undoing.run(String(change.at), async () => {
+    setDone('')
+    await undo(change).finally(again)
+    report(`“${visible(change.before!.name)}” is back.`)
+  })
+  const all = useMemo(() => (data?.views ?? []).toSorted((a, b) => byName.compare(a.name, b.name)), [data])
+  const shown = all.filter((v) => hasWords(v.name, search))
   const builtIn = [
     { name: 'All hosts', link: hostsViewLink, note: 'one table, with the worst host first' },
     { name: 'One host', link: nodeViewLink, note: 'CPU, load, memory, disks and network' },
@@ -59,48 +70,47 @@ export function ViewList() {
   const tools = (
     <div class="toolbar">
       {(all.length > 8 || search !== '') && find}
-      <button type="button" ref={importer} disabled={!!refusal} aria-expanded={importing} onClick={() => setImporting(!importing)}>Import from Grafana…</button>
+      <button type="button" ref={importer} disabled={!!refusal || old} aria-expanded={importing} onClick={() => mayCloseForms() && setImporting(!importing)}>Import from Grafana…</button>
       {!refusal && <a class="button primary" href="#/views?edit=new">New dashboard</a>}
     </div>
   )
   const list = (
     <Card title="Dashboards" aside={tools}>
-      <Problem error={failed ?? error} />
+      <Problem error={undoing.error ?? error} />
       <div role="status" ref={status} tabIndex={-1} style={{ outline: 'none' }}>
         {undoable.map((change) => (
           <p key={change.at} class="toolbar slim">
             {visible(change.text)}
-            <button type="button" aria-label={`Undo: ${visible(change.text)}`} disabled={!!refusal} onClick={() => act(undo(change), `“${visible(change.before!.name)}” is back.`)}>Undo</button>
+            <button type="button" aria-label={`Undo: ${visible(change.text)}`} disabled={!!refusal || old} onClick={(e) => takeBack(change, e)}>Undo</button>
           </p>
         ))}
         {(done || refusal) && <p class="note">{done} {refusal}</p>}
       </div>
       <ul class="views">
         {builtIn.map((v) => <li key={v.name}><div><a href={v.link}>{v.name}</a><span class="note">Built in: {v.note}</span></div></li>)}
-        {shown.map((v) => <Row key={`${v.version} ${v.name}`} view={v} refusal={refusal} act={act} />)}
+        {shown.slice(0, rows).map((v) => <Row key={v.name} view={v} off={!!refusal || old} refusal={refusal} onDone={report} onFailed={again} />)}
       </ul>
+      {shown.length > rows && <p><button type="button" onClick={() => setRows(2 * rows)}>Show more dashboards ({count(shown.length - rows)} left)</button></p>}
     </Card>
   )
   return <>{importing && <Import onImported={again} onClose={closeImport} />}{list}</>
 }
 
-function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: Promise<unknown>, text?: string): void }) {
+interface RowProps { view: Entry; off: boolean; refusal: string; onDone(text?: string): void; onFailed(): void }
+
+function Row({ view, off, refusal, onDone, onFailed }: RowProps) {
   const when = toSecond(useUTC()[0])
-  const [doing, setDoing] = useState<'' | 'rename' | 'delete'>('')
-  const [text, setText] = useState(view.name)
+  const [renaming, setRenaming] = useState(false)
   const row = useRef<HTMLLIElement>(null)
-  const touched = useRef(false)
-  useEffect(() => {
-    if (touched.current) row.current?.querySelector<HTMLElement>(doing === 'delete' ? 'button:last-of-type' : 'input, button')?.focus()
-    touched.current = true
-  }, [doing])
-  const name = visible(view.name)
-  const wanted = text.trim()
-  const submit = (e: Event) => {
-    e.preventDefault()
-    if (doing === 'delete') act(deleteDashboard(view), view.error && `“${name}” is deleted.`)
-    else act(updateDashboard(view.name, `“${view.name}” is called “${wanted}”.`, (latest) => ({ ...latest, name: wanted })))
+  const close = () => {
+    setRenaming(false)
+    setTimeout(() => row.current?.querySelector('button')?.focus())
   }
+  const name = visible(view.name)
+  const remove = () => deleteDashboard(view).catch((error) => {
+    onFailed()
+    throw error
+  })
   return (
     <li ref={row}>
       <div>
@@ -109,20 +119,13 @@ function Row({ view, refusal, act }: { view: Entry; refusal: string; act(work: P
           {visible(view.error ?? `${counted(view.panels, 'panel')}, saved ${when(view.changed!)}${view.author ? ` by ${view.author}` : ''}`)}
         </span>
       </div>
-      {doing === '' ? (
+      {renaming ? <RenameForm name={view.name} onRenamed={() => onDone()} onClose={close} /> : (
         <div class="toolbar slim">
-          <button type="button" aria-label={`Rename ${name}`} disabled={!!(refusal || view.error)} onClick={() => setDoing('rename')}>Rename</button>
-          <button type="button" aria-label={`Delete ${name}`} disabled={!!refusal} onClick={() => setDoing('delete')}>Delete</button>
+          <button type="button" aria-label={`Rename ${name}`} disabled={off || !!view.error} onClick={() => setRenaming(true)}>Rename</button>
+          <Action name="Delete" label={`Delete ${name}`} title="Delete the dashboard" verb="Delete the dashboard" danger refusal={refusal} act={remove}
+            question={`Delete “${view.name}” for everybody? ${view.error ? 'It is damaged, so Undo cannot bring it back.' : 'This browser can undo that for a day.'}`}
+            onDone={() => onDone(view.error && `“${name}” is deleted.`)} />
         </div>
-      ) : (
-        <form class="toolbar slim" onSubmit={submit} onKeyDown={(e) => e.key === 'Escape' && setDoing('')}>
-          {doing === 'delete' ? <span>Delete it for everybody?</span>
-            : <input aria-label="New name" required maxLength={nameMax} value={text} onInput={(e) => setText(e.currentTarget.value)} />}
-          {doing === 'delete' ? <button type="submit" class="danger">Delete the dashboard</button>
-            : <button type="submit" class="primary" disabled={wanted === view.name || nameFault(wanted) !== ''}>Rename</button>}
-          <button type="button" onClick={() => setDoing('')}>Cancel</button>
-          {doing === 'rename' && <span class="note">{nameFault(wanted) || 'Links with the old name stop working.'}</span>}
-        </form>
       )}
     </li>
   )

@@ -3,13 +3,13 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { MoveButtons, SectionHead, useSections } from '../../graph/arrange'
+import type { SavedView } from '../../graph/saved'
 import { movePanel } from '../../graph/sections'
 import { fillText } from '../../graph/variables'
-import { Problem } from '../../shared/parts'
 import type { Panel } from '../../shared/route'
 import { fullWidth } from '../../shared/view'
-import { useSaving } from '../../graph/changes'
 import { menuButtonId } from './edit/menu'
+import { OrderForm, type Arranging } from './order'
 import { Shown, type Shared } from './shown'
 
 const thriftyFromPanels = 13
@@ -41,8 +41,6 @@ const widthClasses = (width: number) => (width === 0 ? '' : width < fullWidth ? 
 
 const isKeyFigures = (line: Panel[]) => line.length > 1 || (line[0].layout === 'number' && widthOf(line) > 0)
 
-interface Arranging { onSave(panels: Placed[]): Promise<void>; onClose(): void }
-
 export interface Editing {
   menuFor?(index: number): ComponentChildren
   returnTo?: { index: number } // the panel whose editor has just closed
@@ -50,8 +48,8 @@ export interface Editing {
 
 export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Editing & { arranging?: Arranging }) {
   const { state, bindings } = shared
-  // A new order belongs to the version in which the first panel was moved, so it keeps that version's onSave.
-  const [moved, setMoved] = useState<{ panels: Placed[]; onSave: Arranging['onSave'] }>()
+  // A new order belongs to the version in which the first panel was moved.
+  const [moved, setMoved] = useState<{ panels: Placed[]; seen: SavedView }>()
   useEffect(() => setMoved(undefined), [!arranging])
   const panels = moved?.panels ?? state.panels.map((panel, saved) => ({ ...panel, saved }))
   const { sections, reveal } = useSections(state.saved ?? '', panels)
@@ -66,7 +64,7 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
   const move = (index: number, by: -1 | 1) => {
     const [next, place] = movePanel(panels, index, by)
     reveal(next, place)
-    setMoved({ panels: next, onSave: (moved ?? arranging!).onSave })
+    setMoved({ panels: next, seen: moved?.seen ?? arranging!.view })
     return place
   }
   const show = (panel: Placed, figure: boolean) => (
@@ -92,7 +90,7 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
   }
   return (
     <>
-      {arranging && <OrderForm onClose={arranging.onClose} onSave={moved && (() => moved.onSave(moved.panels))} />}
+      {arranging && <OrderForm {...arranging} seen={moved?.seen ?? arranging.view} panels={panels} />}
       {sections.map((s) => (
         <div key={s.key} class={state.saved ? 'section saved' : 'section'}>
           <SectionHead {...s} title={s.title && fillText(s.title, bindings, state.variables)} />
@@ -100,17 +98,5 @@ export function Panels({ arranging, menuFor, returnTo, ...shared }: Shared & Edi
         </div>
       ))}
     </>
-  )
-}
-
-function OrderForm({ onSave, onClose }: { onSave?(): Promise<void>; onClose(): void }) {
-  const { run, error } = useSaving()
-  return (
-    <div class="card toolbar arranging">
-      <span class="spread">Move panels with their arrows.</span>
-      <button type="button" class="primary" disabled={!onSave} onClick={() => run(() => onSave!().then(onClose))}>Save the order</button>
-      <button type="button" onClick={onClose}>Cancel</button>
-      <Problem error={error} />
-    </div>
   )
 }

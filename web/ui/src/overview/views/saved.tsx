@@ -3,20 +3,23 @@
 //
 // In names, a view is a dashboard. The URL parameter edit says which form is open: a panel's index, "new" or "settings".
 
-import { useEffect, useMemo, useState } from 'preact/hooks'
-import { getView, mayNotSave, toState, viewLink, type SavedView } from '../../graph/saved'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
+import { useChanges, type Change } from '../../graph/changes'
+import { DashboardEdit } from '../../graph/edit'
+import { newID } from '../../graph/panelids'
+import { getView, mayNotSave, newRefresh, panelName, toState, viewLink, type SavedView } from '../../graph/saved'
 import { keepPanels } from '../../graph/sections'
+import { undo } from '../../graph/undo'
 import { useAccess } from '../../shared/access'
+import { hasStatus, useSaves } from '../../shared/form'
 import { visible } from '../../shared/format'
 import { useCode, useData } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Route } from '../../shared/route'
 import type { SavedPanel, Variable } from '../../shared/view'
 import { Board } from './board'
-import { hasStatus, saveChange, undo, useChanges, useSaving, type Change } from '../../graph/changes'
-import { PanelMenu, panelName } from './edit/menu'
+import { PanelMenu } from './edit/menu'
 import { ViewList } from './list'
-import type { Placed } from './panels'
 import type { Shared } from './shown'
 
 // followMs is how often the page reloads the dashboard, to show what others have saved. noticeMs is how long a Notice stays.
@@ -41,21 +44,23 @@ function withEdit(route: Route, edit?: string | number, name?: string): string {
 // useLatest polls the dashboard, and returns its newest version. setWritten shows the user's own save at once, without waiting for the
 // next poll. The object stays the same while the version does, so that a poll does not reset the panels.
 function useLatest(name: string) {
-  const { data: loaded, error } = useData(name, (signal) => getView(name, signal), followMs)
+  const { data: loaded, error, old } = useData(name, (signal) => getView(name, signal), followMs)
   const [written, setWritten] = useState<SavedView>()
   const latest = written && written.version >= (loaded?.version ?? 0) ? written : loaded
-  return { view: useMemo(() => latest, [latest?.version]), error, setWritten }
+  return { view: useMemo(() => latest, [latest?.version]), error, old, setWritten }
 }
 
 export function Saved({ name, route }: { name: string; route: Route }) {
-  const { view, error, setWritten } = useLatest(name)
+  const { view, error, old, setWritten } = useLatest(name)
   const access = useAccess().data
   // refusal says why this user may not save dashboards. It is empty if they may.
   const refusal = mayNotSave(access)
   const edit = refusal ? null : route.parameters.get('edit')
   const code = useEditor(edit !== null)
   const lastChange = useChanges().find((change) => change.after?.name === name)
-  const saving = useSaving()
+  const saving = useSaves()
+  // An action that has failed is kept, so that its repetition finds a write whose response was lost.
+  const unfinished = useRef<{ key: string; write(): Promise<SavedView> } | undefined>(undefined)
   // returnTo is the panel to go back to after the editor closes.
   const [returnTo, setReturnTo] = useState<{ index: number }>()
   const [added, setAdded] = useState(0) // gives each further panel an empty editor
@@ -69,21 +74,29 @@ export function Saved({ name, route }: { name: string; route: Route }) {
     if (next?.name === name) setWritten(next)
     else location.hash = next ? viewLink(next.name) : '#/views'
   }
-  const setPanels = async (text: string, panels: SavedPanel[]) => show(await saveChange(view, text, { panels }))
-  // arrange saves a new order of the panels. In each entry, saved is the panel's index in the stored dashboard.
-  const arrange = (moved: Placed[]) => setPanels('The order is saved.', moved.map(({ saved, section, collapsed }) => ({ ...view.panels[saved], section, collapsed })))
+  const setPanels = (key: string, text: string, panels: SavedPanel[]) => saving.run(key, async () => {
+    if (unfinished.current?.key !== key) {
+      const change = new DashboardEdit(view)
+      unfinished.current = { key, write: () => change.save(text, { panels }) }
+    }
+    const next = await unfinished.current.write().catch((error) => {
+      if (hasStatus(error, 412)) unfinished.current = undefined
+      throw error
+    })
+    unfinished.current = undefined
+    show(next)
+  })
   const menuFor = (index: number) => {
     const panel = view.panels[index]
-    const duplicate = () => setPanels(`${panelName(panel)} is duplicated.`, view.panels.toSpliced(index + 1, 0, { ...panel, section: undefined, collapsed: undefined }))
-    const remove = () => setPanels(`${panelName(panel)} is removed.`, keepPanels(view.panels, (other) => other !== panel))
-    return (
-      <PanelMenu panel={panel} index={index} editLink={withEdit(route, index)} onDuplicate={() => saving.run(duplicate)}
-        onRemove={view.panels.length > 1 ? () => saving.run(remove) : undefined} />
-    )
+    const duplicate = () => setPanels(`duplicate ${panel.id} of ${view.version}`, `${panelName(panel)} is duplicated.`,
+      view.panels.toSpliced(index + 1, 0, { ...panel, id: newID(), section: undefined, collapsed: undefined }))
+    const remove = () => setPanels(`remove ${panel.id} of ${view.version}`, `${panelName(panel)} is removed.`, keepPanels(view.panels, (other) => other !== panel))
+    return <PanelMenu panel={panel} index={index} editLink={withEdit(route, index)} old={old} onDuplicate={duplicate} onRemove={view.panels.length > 1 ? remove : undefined} />
   }
   // panelSaved gets no index after "Save and add another". The editor then stays open, and starts empty.
   const panelSaved = (next: SavedView, index?: number) => {
-    show(next)
+    if (next.name !== name) return location.replace(withEdit(route, index === undefined ? 'new' : undefined, next.name))
+    setWritten(next)
     if (index === undefined) return setAdded(added + 1)
     setReturnTo({ index })
     location.replace(withEdit(route))
@@ -95,10 +108,11 @@ export function Saved({ name, route }: { name: string; route: Route }) {
   const editor = (shared: Shared) => {
     if (!code.data) return code.error ? <Problem error={code.error} /> : <p class="empty">Loading…</p>
     const common = { view, cancelLink: withEdit(route) }
-    if (edit === 'settings') return <code.data.Settings {...common} chosen={shared.state.variables} onSaved={settingsSaved} />
+    if (edit === 'settings') return <code.data.Settings {...common} chosen={shared.state.variables} bindings={shared.bindings} onSaved={settingsSaved} />
     return <code.data.EditPanel key={`${edit} ${added}`} {...common} shared={shared} index={edit === 'new' ? undefined : Number(edit)} onSaved={panelSaved} />
   }
-  const undoLast = () => saving.run(async () => {
+  // The second half of a double click would undo the change before this one.
+  const undoLast = (e: MouseEvent) => e.detail < 2 && saving.run('undo', async () => {
     show(await undo(lastChange!))
     setUndone({ text: `Undone: ${lastChange!.text}`, at: Date.now() })
   })
@@ -107,7 +121,7 @@ export function Saved({ name, route }: { name: string; route: Route }) {
   const mayChange = access && !refusal && edit === null
   const tools = mayChange && (
     <>
-      {lastChange && <button type="button" title={visible(lastChange.text)} aria-label="Undo the last change" onClick={undoLast}>Undo</button>}
+      {lastChange && <button type="button" title={visible(lastChange.text)} aria-label="Undo the last change" disabled={old} onClick={undoLast}>Undo</button>}
       <a class="button" href={withEdit(route, 'new')}>Add a panel</a>
       <a class="button" href={withEdit(route, 'settings')}>Settings</a>
     </>
@@ -116,14 +130,14 @@ export function Saved({ name, route }: { name: string; route: Route }) {
     <>
       {hasStatus(error, 404) && <Warnings all={['Somebody has deleted or renamed this dashboard. This is its last version.']} />}
       <Board title={visible(name)} own={own} route={route} tools={tools} editor={edit === null ? undefined : editor} returnTo={returnTo}
-        menuFor={mayChange ? menuFor : undefined} onArrange={mayChange && view.panels.length > 1 ? arrange : undefined} />
-      <Notice change={report} error={saving.error} onUndo={mayChange && report === lastChange ? undoLast : undefined} onDismiss={saving.dismiss} />
+        menuFor={mayChange ? menuFor : undefined} arrangeable={mayChange && view.panels.length > 1 ? { view, old, onSaved: show } : undefined} />
+      <Notice change={report} error={saving.error} onUndo={mayChange && !old && report === lastChange ? undoLast : undefined} onDismiss={saving.dismiss} />
     </>
   )
 }
 
 // Notice reports a change for some seconds at the bottom of the window, since the page's head may be out of sight.
-function Notice({ change, error, onUndo, onDismiss }: { change?: Report; error?: Error; onUndo?(): void; onDismiss(): void }) {
+function Notice({ change, error, onUndo, onDismiss }: { change?: Report; error?: Error; onUndo?(e: MouseEvent): void; onDismiss(): void }) {
   const [, redraw] = useState({})
   const leftMs = change ? change.at + noticeMs - Date.now() : 0
   useEffect(() => {
@@ -144,7 +158,7 @@ export function Unsaved({ route }: { route: Route }) {
   const refusal = mayNotSave(useAccess().data)
   const code = useEditor(!refusal)
   const [variables, setVariables] = useState<Variable[]>([])
-  const own = useMemo(() => toState({ variables, panels: [] }), [JSON.stringify(variables)])
+  const own = useMemo(() => toState({ variables, refresh: newRefresh, panels: [] }), [JSON.stringify(variables)])
   const onSaved = (view: SavedView, index?: number) => location.replace(withEdit(route, index === undefined ? 'new' : undefined, view.name))
   const editor = (shared: Shared) =>
     (code.data ? <code.data.NewDashboard shared={shared} cancelLink="#/views" onVariables={setVariables} onSaved={onSaved} /> : <Problem error={code.error} />)

@@ -8,56 +8,63 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { letter } from '../../../graph/answers'
-import { nameMax, toState, type SavedView } from '../../../graph/saved'
+import { DashboardEdit, Gone, waysOn, type Way } from '../../../graph/edit'
+import { newID } from '../../../graph/panelids'
+import { checkParses } from '../../../graph/parsing'
+import { nameMax, newRefresh, panelName, toState, type SavedView } from '../../../graph/saved'
 import { Editor } from '../../../metrics/query/editor'
 import { Field, Tick } from '../../../metrics/query/fields'
 import { StylesForm, ThresholdFields, UnitFields, unitsOf } from '../../../metrics/query/forms'
 import { withExpressions, withNewExpression, withoutExpression } from '../../../metrics/query/panel'
 import { expressions } from '../../../metrics/query/questions'
-import { ApiError } from '../../../shared/api'
+import { FormProblem, Mistake, Progress, useForm } from '../../../shared/form'
 import { unitNames, visible, type Unit } from '../../../shared/format'
-import { Problem, Warnings } from '../../../shared/parts'
+import { Warnings } from '../../../shared/parts'
 import { expressionsMax, newPanel, type Panel } from '../../../shared/route'
+import { canonical } from '../../../shared/same'
 import type { SavedPanel, Style, Variable } from '../../../shared/view'
 import { Shown, type Shared } from '../shown'
-import { createDashboard, saveChange, useSaving } from '../../../graph/changes'
 import { commonUnit, kindOf, kinds, namedVariables, toSaved, withKind, withUnit } from './draft'
-import { Conflict } from '../../../graph/merge'
 import { NameField } from '../../../graph/naming'
-import { panelName } from './menu'
 import './editor.css'
 
 export { Settings } from './settings'
 
 // shared is what all panels of the dashboard have in common, such as the time range and the values of the variables.
-interface Common { shared: Shared; cancelLink: string }
+interface Common { shared: Shared; cancelLink: string; onSaved: OnSaved }
 
 // OnSaved gets the saved dashboard and the index of the saved panel. It gets no index after "Save and add another".
 type OnSaved = (view: SavedView, place?: number) => void
 
+// Stored is the dashboard after a save, and the id of the saved panel.
+interface Stored { view: SavedView; id: string }
+
 // EditPanel edits the panel at index of a saved dashboard. Without an index, it adds a panel at the end.
-export function EditPanel({ view, index, onSaved, ...common }: Common & { view: SavedView; index?: number; onSaved: OnSaved }) {
-  const [seen] = useState(view) // view changes when others save. seen stays the version that this edit started from.
-  const [first] = useState(() => (index === undefined ? newPanel() : toState(seen).panels[index]))
-  const append = (panel: SavedPanel) => saveChange(seen, `${panelName(panel)} is added.`, { panels: [...seen.panels, panel] })
-  const add = async (panel: SavedPanel, another: boolean) => {
-    const saved = await append(panel)
-    onSaved(saved, another ? undefined : saved.panels.length - 1)
-  }
-  const replace = async (panel: SavedPanel) => onSaved(await saveChange(seen, `${panelName(panel)} is saved.`, { panels: seen.panels.with(index!, panel) }), index)
-  if (!first) return <p class="empty">This dashboard has no such panel. <a href={common.cancelLink}>Show the dashboard</a></p>
-  if (index === undefined) return <PanelForm {...common} heading="Add a panel" first={first} onSave={add} adding />
-  return <PanelForm {...common} heading="Edit the panel" first={first} onSave={replace} onKeepBoth={(panel) => add({ ...panel, section: undefined, collapsed: undefined }, false)} />
+export function EditPanel({ view, index, ...common }: Common & { view: SavedView; index?: number }) {
+  // view changes when others save. seen stays the version that this edit started from.
+  const [{ seen, edit, freshID }] = useState(() => ({ seen: view, edit: new DashboardEdit(view), freshID: newID() }))
+  const original = index === undefined ? undefined : seen.panels[index]
+  const [first] = useState(() => (original ? toState({ panels: [original] }).panels[0] : newPanel()))
+  const add = async (panel: SavedPanel, way?: Way) =>
+    ({ id: freshID, view: await edit.save(`${panelName(panel)} is added.`, { panels: [...seen.panels, { ...panel, id: freshID }] }, way) })
+  if (index === undefined) return <PanelForm {...common} heading="Add a panel" first={first} store={add} adding />
+  if (!original) return <p class="empty">This dashboard has no such panel. <a href={common.cancelLink}>Show the dashboard</a></p>
+  const replace = async (panel: SavedPanel, way?: Way) =>
+    ({ id: original.id!, view: await edit.save(`${panelName(panel)} is saved.`, { panels: seen.panels.with(index, { ...panel, id: original.id }) }, way) })
+  return <PanelForm {...common} heading="Edit the panel" first={first} store={replace} storeAsNew={(panel) => add({ ...panel, section: undefined, collapsed: undefined })} />
 }
 
 // NewDashboard asks for a name and a first panel, and creates the dashboard with both, since a dashboard needs a panel. onVariables
 // reports the variables that the expressions use, so that the page can show their drop-downs before the save.
-export function NewDashboard({ onVariables, onSaved, ...common }: Common & { onVariables(all: Variable[]): void; onSaved: OnSaved }) {
+export function NewDashboard({ onVariables, ...common }: Common & { onVariables(all: Variable[]): void }) {
   const [name, setName] = useState('')
-  const save = async (panel: SavedPanel, another: boolean) =>
-    onSaved(await createDashboard(name.trim(), { variables: namedVariables(panel.queries), panels: [panel] }), another ? undefined : 0)
+  const [{ edit, id }] = useState(() => ({ edit: new DashboardEdit(), id: newID() }))
+  const create = async (panel: SavedPanel, way?: Way) => {
+    const content = { name: name.trim(), refresh: newRefresh, variables: namedVariables(panel.queries), panels: [{ ...panel, id }] }
+    return { id, view: await edit.save(`“${content.name}” is created.`, content, way) }
+  }
   return (
-    <PanelForm {...common} heading="The first panel" first={newPanel()} onSave={save} onRun={(texts) => onVariables(namedVariables(texts))} adding>
+    <PanelForm {...common} heading="The first panel" first={newPanel()} name={name} store={create} onRun={(texts) => onVariables(namedVariables(texts))} adding>
       <div class="card view-fields">
         <NameField value={name} onInput={setName} />
         <span class="note">A matcher such as <code>{'{instance="$instance"}'}</code> in this panel gives the dashboard a menu. Settings has the range and further variables.</span>
@@ -71,35 +78,44 @@ interface FormProps extends Common {
   first: Panel
   adding?: boolean
   children?: ComponentChildren
-  onSave(panel: SavedPanel, another: boolean): Promise<void>
-  onKeepBoth?(panel: SavedPanel): Promise<void> // after somebody else has changed the same panel
+  name?: string // of a new dashboard, as it is typed
+  store(panel: SavedPanel, way?: Way): Promise<Stored>
+  storeAsNew?(panel: SavedPanel): Promise<Stored> // after somebody else has changed the same panel
   onRun?(texts: string[]): void
 }
 
 // PanelForm starts with the panel first. It shows the title, the expressions, the preview and the options.
-function PanelForm({ shared, cancelLink, heading, first, adding, children, onSave, onKeepBoth, onRun }: FormProps) {
+function PanelForm({ shared, cancelLink, heading, first, adding, name, children, store, storeAsNew, onSaved, onRun }: FormProps) {
   const [panel, setPanel] = useState(first)
   // ran has the expressions as they were last run. The preview uses these, so that it sends no half-typed query.
   const [ran, setRan] = useState(expressions(first))
   // derived has the unit that the preview has worked out for each expression. It applies where the user chooses none.
   const [derived, setDerived] = useState<Unit[]>([])
-  const { run: attempt, error } = useSaving()
-  const form = useRef<HTMLFormElement>(null)
+  const form = useForm([name, canonical(toSaved(panel) ?? panel)], { place: ['name', 'edit'] })
+  const element = useRef<HTMLFormElement>(null)
   useEffect(() => {
     scrollTo(0, 0)
-    if (!form.current!.contains(document.activeElement)) form.current!.querySelector('input')!.focus({ preventScroll: true })
+    if (!element.current!.contains(document.activeElement)) element.current!.querySelector('input')!.focus({ preventScroll: true })
   }, [])
   const run = (next: Panel) => {
     setPanel(next)
     setRan(expressions(next))
     onRun?.(expressions(next))
   }
-  const save = (store: (saved: SavedPanel) => Promise<void>) => attempt(async () => {
-    if (!form.current!.reportValidity()) return
-    const saved = toSaved(panel)
-    if (!saved) throw new ApiError('Write an expression first.', 'conflict', 0)
-    await store(saved)
-  })
+  const save = (write: (saved: SavedPanel) => Promise<Stored>, another = false) => {
+    if (!element.current!.reportValidity()) return
+    const checked = async () => {
+      const saved = toSaved(panel)
+      if (!saved) throw new Mistake('Write an expression first.')
+      await checkParses(saved.queries, { variables: shared.state.variables, bindings: shared.bindings }, expressions(first))
+      return write(saved)
+    }
+    form.save(checked, ({ view, id }) => onSaved(view, another ? undefined : Math.max(0, view.panels.findIndex((p) => p.id === id))))
+  }
+  const ways = {
+    ...(storeAsNew && !(form.error instanceof Gone) && { 'Save mine as a new panel': () => save(storeAsNew) }),
+    ...waysOn(form.error, (way) => save((saved) => store(saved, way))),
+  }
   // unknown has the variables that the expressions use and the dashboard lacks. A new dashboard, which passes onRun, creates them
   // itself.
   const unknown = onRun ? [] : namedVariables(ran).filter(({ name }) => !shared.state.variables?.some((v) => v.name === name))
@@ -107,16 +123,16 @@ function PanelForm({ shared, cancelLink, heading, first, adding, children, onSav
   // and when the user sets or clears a unit ('short' is the default).
   const previewKey = JSON.stringify([ran, unitsOf(panel, []).map((unit) => unit === 'short')])
   return (
-    <form ref={form} class="panel-editor" aria-label={heading} onSubmit={(e) => e.preventDefault()}>
+    <form ref={element} class="panel-editor" aria-label={heading} onSubmit={(e) => e.preventDefault()}>
       {children}
       <div class="toolbar">
         <h2 class="spread">{heading}</h2>
         <a class="button" href={cancelLink}>Cancel</a>
-        {adding && <button type="button" onClick={() => save((saved) => onSave(saved, true))}>Save and add another</button>}
-        <button type="button" class="primary" onClick={() => save((saved) => onSave(saved, false))}>Save</button>
+        {adding && <button type="button" onClick={() => save(store, true)}>Save and add another</button>}
+        <button type="button" class="primary" onClick={() => save(store)}>Save</button>
       </div>
-      <Problem error={error} />
-      {error instanceof Conflict && onKeepBoth && <p><button type="button" onClick={() => save(onKeepBoth)}>Save mine as a new panel</button></p>}
+      <FormProblem form={form} ways={ways} />
+      <Progress form={form} />
       <div class="editor-grid">
         <TitleAndKind panel={panel} onChange={setPanel} />
         <div class="card expressions">

@@ -1,20 +1,19 @@
 // The "⋮" menu in the corner of each panel of a saved dashboard: Edit, Duplicate and Remove. saved.tsx supplies the actions.
 
 import { useRef } from 'preact/hooks'
-import { beginning, visible } from '../../../shared/format'
+import { panelName } from '../../../graph/saved'
+import { visible } from '../../../shared/format'
 import type { SavedPanel } from '../../../shared/view'
-
-// panelName names a panel in messages: by its title, or else by the first 40 characters of its first query.
-export const panelName = (panel: SavedPanel) => `“${panel.title || beginning(panel.queries[0], 40)}”`
 
 // menuButtonId is the DOM id of a panel's menu button. The page uses it to return to that panel when the editor closes.
 export const menuButtonId = (index: number) => `panel-${index}`
 
-// onRemove is missing for the only panel of a dashboard, because a dashboard needs at least one.
-interface Props { panel: SavedPanel; index: number; editLink: string; onDuplicate(): void; onRemove?(): void }
+// old turns the changes off while the page shows an old version. onRemove is missing for the only panel of a dashboard,
+// because a dashboard needs at least one.
+interface Props { panel: SavedPanel; index: number; editLink: string; old: boolean; onDuplicate(): void; onRemove?(): void }
 
 // PanelMenu shows its actions in a popover, so that the edges of a small panel do not clip them.
-export function PanelMenu({ panel, index, editLink, onDuplicate, onRemove }: Props) {
+export function PanelMenu({ panel, index, editLink, old, onDuplicate, onRemove }: Props) {
   const list = useRef<HTMLDivElement>(null)
   const id = menuButtonId(index)
   // place moves the popover to the button's bottom right corner.
@@ -28,8 +27,8 @@ export function PanelMenu({ panel, index, editLink, onDuplicate, onRemove }: Pro
         popovertarget={`${id}-menu`} onClick={(e) => place(e.currentTarget)}>⋮</button>
       <div ref={list} id={`${id}-menu`} class="panel-actions" popover="auto" onClick={() => list.current!.hidePopover()}>
         <a class="button" href={editLink}>Edit</a>
-        <button type="button" onClick={onDuplicate}>Duplicate</button>
-        <button type="button" class="danger" disabled={!onRemove} title={onRemove ? undefined : 'A dashboard needs a panel. Settings deletes the dashboard.'} onClick={onRemove}>Remove</button>
+        <button type="button" disabled={old} onClick={onDuplicate}>Duplicate</button>
+        <button type="button" class="danger" disabled={old || !onRemove} title={onRemove ? undefined : 'A dashboard needs a panel. Settings deletes the dashboard.'} onClick={onRemove}>Remove</button>
       </div>
     </>
   )
