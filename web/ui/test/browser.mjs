@@ -35,6 +35,7 @@ import { incident } from './browser/incident.mjs'
 import { keyboard } from './browser/keyboard.mjs'
 import { keyspaces } from './browser/keyspaces.mjs'
 import { kubernetes } from './browser/kubernetes.mjs'
+import { leaving } from './browser/leaving.mjs'
 import { links } from './browser/links.mjs'
 import { loading } from './browser/loading.mjs'
 import { logins } from './browser/logins.mjs'
@@ -49,6 +50,7 @@ import { queryPage } from './browser/query.mjs'
 import { queryLoad } from './browser/queryload.mjs'
 import { copies, regions } from './browser/regions.mjs'
 import { rest } from './browser/rest.mjs'
+import { saving } from './browser/saving.mjs'
 import { secondWeek } from './browser/secondweek.mjs'
 import { session } from './browser/session.mjs'
 import { silencing } from './browser/silences.mjs'
@@ -74,6 +76,7 @@ const parts = {
   doors: (s) => process.env.DOORS && doors(s, JSON.parse(process.env.DOORS)), allPages,
   changed, home, variables, boards, editing, grafana, panels, links, kubernetes, omitted, archive, why, unread, fleet, keyspaces, documents, browseKeys, browseDocuments, browseAsReader,
   loading, truth,
+  leaving, saving,
   alertForm, alertLife, alertPage, builtInAlerts, whatFired,
   queryLoad, applications, deltas, demo: withBinary(demo),
   tutorial: withBinary(tutorial), secondWeek: withBinary(secondWeek),
