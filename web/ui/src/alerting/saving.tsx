@@ -5,6 +5,7 @@ import { forbids, useAccess } from '../shared/access'
 import { Action, ask } from '../shared/action'
 import { FormProblem, type Form } from '../shared/form'
 import { visible } from '../shared/format'
+import { Old } from '../shared/load'
 import { replacesBuiltIn } from '../shared/rules'
 import type { RuleEdit } from './edit'
 import { ruleYAML, type Opened, type WrittenRule } from './ruler'
@@ -87,7 +88,8 @@ export function Saving({ form, edit, rule, ready, onEdit, onSaved, onRemoved }: 
           <button type="button" disabled={!ready || !renamed} title={renamed ? undefined : 'A new alert needs another name.'} onClick={saveAsNew}>Save as a new alert</button>
         )}
         <button type="button" disabled={!ready} onClick={() => void copyYAML()}>Copy YAML</button>
-        {!readOnly && <Removals edit={edit} onDone={() => { form.discard(); onRemoved() }} />}
+        {/* A removal checks the rule itself, so a graph that fails does not turn it off. */}
+        <Old.Provider value={false}>{!readOnly && <Removals edit={edit} onDone={() => { form.discard(); onRemoved() }} />}</Old.Provider>
         <a href="#/alerts">All alerts</a>
         <span class="note">{rule.alert === '' && 'The alert needs a name.'}</span>
       </div>

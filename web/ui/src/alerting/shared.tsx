@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Dialect, Labels } from '../shared/api'
 import { count, labelPair, visible } from '../shared/format'
+import { currentParameters } from '../shared/parameter'
 import { encodeQuery, formatRoute, newPanel, replaceRoute, type Route } from '../shared/route'
 import { useChange, useUTC } from '../shared/store'
 import { formatTime } from '../shared/time'
@@ -23,7 +24,9 @@ export function useFilter(route: Route, states: string[], beside?: ComponentChil
   useChange(route, () => setFilter(read()))
   const change = (next: typeof filter) => {
     setFilter(next)
-    replaceRoute(route.page, new URLSearchParams(Object.entries(next).filter(([, value]) => value !== '')))
+    // Other parts of the page keep their choices in the address too.
+    const all = { ...Object.fromEntries(currentParameters()), ...next }
+    replaceRoute(route.page, new URLSearchParams(Object.entries(all).filter(([, value]) => value !== '')))
   }
   const fields = (
     <div class="toolbar rule-filter">
