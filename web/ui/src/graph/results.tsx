@@ -7,7 +7,7 @@ import { askEach, gapsOf, graphLines, letter, lineUnit, type Answer, type Failur
 import { explain, post, type ExemplarSeries } from '../shared/api'
 import { grid, heatmap, lonePoints, series } from '../shared/data'
 import { visible, type Unit } from '../shared/format'
-import { isOutage, isRefusal, useCode, useLate, useLookup, useStanding } from '../shared/load'
+import { isAway, isOutage, isRefusal, useCode, useLate, useLookup, useStanding } from '../shared/load'
 import { Problem } from '../shared/parts'
 import type { Panel } from '../shared/route'
 import { isDark, remember, useTheme, useUTC } from '../shared/store'
@@ -16,7 +16,7 @@ import { Table } from './table'
 import { distinctDots, dots, ExemplarList, type Dot } from './traces'
 import type { Place } from './links'
 
-interface Outcome { answers: Answer[]; failures: Failure[]; tookMs?: number; askedAt?: number; kept?: boolean }
+interface Outcome { answers: Answer[]; failures: Failure[]; tookMs?: number; askedAt?: number; kept?: boolean; away?: boolean }
 
 const nothing: Outcome = { answers: [], failures: [] }
 
@@ -42,20 +42,23 @@ export function useAnswers(questions: Question[], { pace }: { pace: Pace }, type
       const answers = all.filter((a) => 'data' in a)
       const failures = all.filter((a) => 'error' in a).filter((f, i, failed) => failed.findIndex((other) => other.index === f.index) === i)
       const tookMs = performance.now() - start
-      setOutcome((old) => (answers.length > 0 ? { answers, failures, tookMs, askedAt } : { ...old, failures, kept: old.answers.length > 0 }))
+      setOutcome((old) => {
+        const away = failures.some((f) => isAway(f.error, !!old.away))
+        return answers.length > 0 ? { answers, failures, away, tookMs, askedAt } : { ...old, failures, away, kept: old.answers.length > 0 }
+      })
       if (typed) for (const a of answers) remember(a.written ?? a.expr)
     })
     return () => control.abort()
   }, [questions])
-  const { answers, failures, askedAt, tookMs, kept } = outcome
+  const { answers, failures, askedAt, tookMs, kept, away } = outcome
   const outage = failures.find((f) => isOutage(f.error))?.error
   useEffect(() => {
-    if (!outage) return
+    if (!away) return
     pace.unreached++
     return () => {
       pace.unreached--
     }
-  }, [!outage])
+  }, [away])
   const late = useLate(!!busy, tookMs)
   // A refused expression says nothing about the rest of the page, and nor does a typed one that runs long for the first time.
   const failing = !!outage || (!!kept && failures.some((f) => !isRefusal(f.error)))

@@ -26,6 +26,9 @@ export const giveUpMs = 300e3 // A connection may die without a sign. The server
 // isOutage tells a server that is away, or a proxy that says so, from one that refuses a request.
 export const isOutage = (error?: Error) => error instanceof NoResponse || (error instanceof ApiError && error.status === 502)
 
+// isAway also counts a server that has returned from an outage, and is not ready yet. Any other 503 may mean overload, which asking again would add to.
+export const isAway = (error: Error, wasAway: boolean) => isOutage(error) || (wasAway && error instanceof ApiError && error.status === 503)
+
 export const isRefusal = (error?: Error) => error instanceof ApiError && error.status < 500
 
 // useData loads values that change: when its key changes, and again every so many milliseconds. Without a key it asks nothing.
@@ -64,22 +67,23 @@ function useRequests<T>(key: string | undefined, load: Load<T>, every: number) {
     const control = new AbortController()
     let timer: ReturnType<typeof setTimeout>
     let slow: ReturnType<typeof setTimeout>
+    let away = false
     const run = async () => {
       const askedAt = Date.now()
-      let pauseMs = every
       // A quick refresh draws the page once, and not twice.
       slow = setTimeout(() => setWaiting(true), quickMs)
       const outcome = await attempt(load, control.signal)
       if (control.signal.aborted) return
       clearTimeout(slow)
       setWaiting(false)
+      away = outcome instanceof Error && isAway(outcome, away)
       if (outcome instanceof Error) {
         setState((last) => ({ ...last, error: outcome, loading: false }))
-        if (isOutage(outcome)) pauseMs = Math.min(every || retryMs, retryMs)
         ofLoads.add(outcome)
       } else {
         setState({ data: outcome.data, warnings: outcome.warnings, loading: false, key, askedAt, tookMs: Date.now() - askedAt })
       }
+      const pauseMs = away ? Math.min(every || retryMs, retryMs) : every
       if (pauseMs > 0) timer = setTimeout(repeat, pauseMs)
     }
     const repeat = async () => {
