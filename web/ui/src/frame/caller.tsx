@@ -7,10 +7,15 @@ import { visible } from '../shared/format'
 
 export function Caller() {
   const { user, tenant, tenants = [] } = useAccess().data ?? {}
+  // The user may call the reload off to keep a form. Then the page stays with its tenant, and the menu has to say so.
+  const choose = (menu: HTMLSelectElement) => {
+    chooseTenant(menu.value)
+    menu.value = tenant!
+  }
   return (
     <>
       {tenants.length > 1 && (
-        <select aria-label="Tenant" value={tenant} onChange={(e) => chooseTenant(e.currentTarget.value)}>
+        <select aria-label="Tenant" value={tenant} onChange={(e) => choose(e.currentTarget)}>
           {tenants.map((name) => <option key={name} value={name}>{name}</option>)}
         </select>
       )}

@@ -23,11 +23,11 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   const [name, setName] = useState('')
   // Each target keeps its edit, so that a repeated save finds what an earlier one has stored.
   const [{ id, edits }] = useState(() => ({ id: newID(), edits: new Map([['', new DashboardEdit()]]) }))
-  // The titles are kept in the address, with the rest of the page.
-  const form = useForm([target, target ? '' : name], { place: [] })
-  const { cancel, onKeyDown } = closing(form, onClose)
   // A range that was zoomed into would show the past for ever.
   const content = withNewIDs(toContent(state.to === 'now' && state.from.startsWith('now-') ? state : { ...state, from: 'now-1h', to: 'now' }), id)
+  // The panels and their titles are kept in the address, so only the target and the name can be lost.
+  const form = useForm([target, target ? '' : name, content], { untouched: ['', '', content], place: [] })
+  const { cancel, onKeyDown } = closing(form, onClose)
   const fault = content.panels.length === 0 ? 'Write an expression first.' : ''
 
   const add = async (way?: Way) => {

@@ -44,10 +44,14 @@ function withEdit(route: Route, edit?: string | number, name?: string): string {
 // useLatest polls the dashboard, and returns its newest version. setWritten shows the user's own save at once, without waiting for the
 // next poll. The object stays the same while the version does, so that a poll does not reset the panels.
 function useLatest(name: string) {
-  const { data: loaded, error, old } = useData(name, (signal) => getView(name, signal), followMs)
+  const { data: loaded, error, old, again } = useData(name, (signal) => getView(name, signal), followMs)
   const [written, setWritten] = useState<SavedView>()
   const latest = written && written.version >= (loaded?.version ?? 0) ? written : loaded
-  return { view: useMemo(() => latest, [latest?.version]), error, old, setWritten }
+  const wrote = (view: SavedView) => {
+    setWritten(view)
+    if (error) again() // The save has shown that the last poll's failure is over.
+  }
+  return { view: useMemo(() => latest, [latest?.version]), error, old, setWritten: wrote }
 }
 
 export function Saved({ name, route }: { name: string; route: Route }) {

@@ -7,6 +7,7 @@ import { toContent, toState } from '../../../graph/saved'
 import { withMetric } from '../../../graph/variables'
 import { expressions } from '../../../metrics/query/questions'
 import type { Panel } from '../../../shared/route'
+import { canonical, same } from '../../../shared/same'
 import { keepColumns, type SavedPanel, type Variable } from '../../../shared/view'
 
 export const kinds = ['Graph', 'Number', 'Table', 'Heatmap'] as const
@@ -43,6 +44,12 @@ export function toSaved(panel: Panel): SavedPanel | undefined {
     ...saved, ...keepColumns(panel, expressions(panel).map((text) => text.trim() !== '')),
     show: saved.show === 'graph' ? undefined : saved.show, drawing: saved.drawing === 'lines' ? undefined : saved.drawing,
   }
+}
+
+// typedOf is equal for two panels that would be stored alike. A style whose fields were emptied again counts as none.
+export function typedOf(panel: Panel): string {
+  const { styles = [], ...rest } = toSaved(panel) ?? panel
+  return canonical([rest, styles.some((style) => !same(style, {})) ? styles : []])
 }
 
 // Matches label="$name" and label=~"${name}". The groups are the label, the operator and the variable's name.

@@ -21,10 +21,9 @@ import { FormProblem, Mistake, Progress, useForm } from '../../../shared/form'
 import { unitNames, visible, type Unit } from '../../../shared/format'
 import { Warnings } from '../../../shared/parts'
 import { expressionsMax, newPanel, type Panel } from '../../../shared/route'
-import { canonical } from '../../../shared/same'
 import type { SavedPanel, Style, Variable } from '../../../shared/view'
 import { Shown, type Shared } from '../shown'
-import { commonUnit, kindOf, kinds, namedVariables, toSaved, withKind, withUnit } from './draft'
+import { commonUnit, kindOf, kinds, namedVariables, toSaved, typedOf, withKind, withUnit } from './draft'
 import { NameField } from '../../../graph/naming'
 import './editor.css'
 
@@ -91,7 +90,7 @@ function PanelForm({ shared, cancelLink, heading, first, adding, name, children,
   const [ran, setRan] = useState(expressions(first))
   // derived has the unit that the preview has worked out for each expression. It applies where the user chooses none.
   const [derived, setDerived] = useState<Unit[]>([])
-  const form = useForm([name, canonical(toSaved(panel) ?? panel)], { place: ['name', 'edit'] })
+  const form = useForm([name, typedOf(panel)], { place: ['name', 'edit'] })
   const element = useRef<HTMLFormElement>(null)
   useEffect(() => {
     scrollTo(0, 0)
