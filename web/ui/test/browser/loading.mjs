@@ -82,7 +82,7 @@ const faults = {
   },
 }
 
-const usesValues = /^(CSV|Create alert|Sum by|Filter by \w+=|Delete|Remove (?!this expression)|Expire|Extend|End\b|Silence|Retire|Edit(?! a copy)|Change|Duplicate|Reorder|Publish|Replay|Skip|Acknowledge|Export|Download|Turn off|Restore|Accept|Forget)/
+const usesValues = /^(CSV|Create alert|Sum by|Filter by \w+=|Delete|Remove (?!this expression)|Expire|Extend|End\b|Silence|Retire|Edit(?! a copy)|Change|Duplicate|Reorder|Publish|Replay|Skip|Acknowledge|Download policy|Turn off|Restore|Accept|Forget)/
 
 const enabled = (page) => page.locator('main :is(button:enabled, a.button[href])').evaluateAll((all) =>
   all.filter((e) => e.checkVisibility()).map((e) => e.getAttribute('aria-label') ?? e.textContent.trim()))

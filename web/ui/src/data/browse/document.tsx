@@ -60,7 +60,7 @@ async function load(view: Finding, signal: AbortSignal): Promise<{ data: Stored 
 const shownText = ({ text }: Stored) => visible(text.length > shownLengthMax ? beginning(text, shownLengthMax) : indented(text))
 
 export function OneDocument({ view, turn, onChange }: { view: Finding; turn: number; onChange(): void }) {
-  const { data, error } = useData(`document ${turn}`, (signal) => load(view, signal))
+  const { data, error, old } = useData(`document ${turn}`, (signal) => load(view, signal))
   const [wish, setWish] = useState<{ deletes: boolean; stored: Stored }>()
   const heading = useArrival<HTMLHeadingElement>()
   const scope = useWriting()
@@ -79,7 +79,7 @@ export function OneDocument({ view, turn, onChange }: { view: Finding; turn: num
         <div class="toolbar">
           <button type="button" disabled={Boolean(scope || data.refusal)} onClick={() => setWish({ deletes: false, stored: data })}>Edit</button>
           <button type="button" class="danger" disabled={scope !== ''} onClick={() => setWish({ deletes: true, stored: data })}>Delete</button>
-          <button type="button" onClick={() => download('document.json', 'application/json', data.text)}>Download</button>
+          <button type="button" disabled={old} onClick={() => download('document.json', 'application/json', data.text)}>Download</button>
         </div>
         <Reasons all={[scope || data.refusal]} />
         {data.text.length > shownLengthMax && (

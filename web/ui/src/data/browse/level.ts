@@ -1,8 +1,8 @@
 // One level of the tree of keys. The server counts in short steps, and the page adds them up.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { count, counted, formatNumber, percentage } from '../../shared/format'
-import { useStanding } from '../../shared/load'
+import { useData } from '../../shared/load'
 import { escape, ofBase64, toParameter, unescape } from './bytes'
 import { load, path, type Row } from './source'
 
@@ -63,31 +63,24 @@ export interface Counting { level?: Level; error?: Error; busy: boolean; further
 
 // useLevel counts anew at each turn, and shows the earlier count meanwhile. The search of a component never changes.
 export function useLevel(search: Search, turn: number): Counting {
-  const [state, setState] = useState<Omit<Counting, 'further'>>({ busy: true })
-  const askedAt = useRef<number | undefined>(undefined)
-  const control = useRef<AbortController | undefined>(undefined)
-  const run = async (level: Level | undefined, quietly: boolean) => {
-    control.current?.abort()
-    control.current = new AbortController()
-    const [{ signal }, start] = [control.current, Date.now()]
-    setState((s) => ({ level: s.level, busy: true }))
-    try {
-      for (let busy = true; busy;) {
-        level = addStep(level, await loadStep(search, level?.next ?? '', signal), search.limit)
-        busy = level.next !== undefined && Date.now() - start < countMillis(level)
-        if (signal.aborted || (busy && quietly)) continue
-        askedAt.current = start
-        setState({ level, busy })
-      }
-    } catch (error) {
-      if (!signal.aborted) setState((s) => ({ level: level ?? s.level, error: error as Error, busy: false }))
+  const [shown, setShown] = useState<Level>()
+  const paused = useRef<Level | undefined>(undefined) // the count that the next load goes on with
+  const { error, loading, again } = useData(String(turn), async (signal) => {
+    let level = paused.current
+    paused.current = undefined
+    const quietly = !level && shown !== undefined
+    const start = Date.now()
+    for (let busy = true; busy;) {
+      level = addStep(level, await loadStep(search, level?.next ?? '', signal), search.limit)
+      signal.throwIfAborted()
+      busy = level.next !== undefined && Date.now() - start < countMillis(level)
+      if (!busy || !quietly) setShown(level)
     }
+    return { data: null }
+  })
+  const further = () => {
+    paused.current = shown
+    again()
   }
-  useEffect(() => {
-    void run(undefined, state.level !== undefined)
-    return () => control.current?.abort()
-  }, [turn])
-  const { level, error } = state
-  useStanding({ askedAt: askedAt.current, old: Boolean(level && error), error, again: () => void run(undefined, level !== undefined) })
-  return { ...state, further: () => void run(state.level, false) }
+  return { level: shown, error: loading ? undefined : error, busy: loading, further }
 }

@@ -13,7 +13,7 @@ import { PanelWarnings } from '../../graph/warnings'
 import { seriesMax } from '../../shared/api'
 import { changedLink } from '../../shared/changedlink'
 import { beginning, count, visible, type Unit } from '../../shared/format'
-import { isOutage, Old } from '../../shared/load'
+import { isOutage, Old, useOld } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { encodeQuery, formatRoute, type Panel, type QueryState } from '../../shared/route'
 import { formatDuration } from '../../shared/time'
@@ -46,6 +46,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
   const asker = dashboard ? { dashboard, panel: panel.title ?? '' } : undefined
   const askAll: typeof askEach = (all, signal) => (together ? askTogether : askEach)(all.map((q) => ({ ...q, asker })), signal)
   const { answers, failures, old, oldNote } = useAnswers(questions, times, false, askAll)
+  const dashboardOld = useOld()
   useEffect(() => preview?.onUnits(derivedUnits(answers, panel)), [answers, panel.drawing])
   const [error, setError] = useState<Error>()
   const [described, setDescribed] = useState(false)
@@ -93,7 +94,7 @@ export function Shown({ panel, state, times, bindings, deployments, dashboard, f
       {answers.length + failures.length === 0 && <p class="empty coming">{questions.length > 0 && 'Loading…'}</p>}
       {answers.length === 0 && failures.some((f) => isOutage(f.error)) && <p class="empty">Not loaded</p>}
       {panel.view === 'plan' ? questions.map((q) => <Explained key={q.index} question={q} answers={answers} />) : (
-        <Old.Provider value={old}>
+        <Old.Provider value={old || dashboardOld}>
           <Results panel={worded} quiet={quiet} answers={answers} onZoom={times.zoomTo} onPan={times.shift} onCorrect={rewrite} compact
             place={{ from: state.from, to: state.to, variables: state.variables, bindings }}
             overlayFor={deployments?.length ? (range) => <DeploymentLines all={deployments} range={range} /> : undefined}
