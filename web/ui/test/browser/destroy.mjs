@@ -5,7 +5,7 @@ import { places } from './destroyers.mjs'
 import { eventually, importMetrics, withServer } from './server.mjs'
 
 const button = (within, name) => within.getByRole('button', { name, exact: true })
-const reads = /\/api\/v1\/(query|series|label|format_query|parse_query|admin\/deletions\/preview)|dry_run/
+const reads = /\/api\/v1\/(query|series|label|format_query|parse_query|rules\/replay|admin\/deletions\/preview)|dry_run/
 
 // doubleClick stays at its point, where the second click meets whatever has come there.
 async function doubleClick(page, control) {

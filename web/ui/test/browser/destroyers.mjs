@@ -79,7 +79,7 @@ const dashboards = (prefix) => ({
 })
 
 const alertNames = async (s) => (await ask(s, 'GET', 'api/v1/rules?type=alert')).data.groups.flatMap((g) => g.rules)
-const builtIn = { doomed: 'HostMemoryLow', spared: 'TargetDown' }
+const builtIn = { doomed: 'HostMemoryLow', spared: 'HostCPUBusy' }
 const adjust = (page) => page.getByRole('link', { name: 'Adjust' }).first().click()
 
 export const places = {
@@ -175,7 +175,7 @@ export const places = {
   'the changes of a built-in alert': {
     source: 'alerting/saving.tsx', address: '#/alerts?search=HostClockWrong', names: 'HostClockWrong',
     fill: (s) => each((name) => {
-      const alert = name === 'doomed' ? 'HostClockWrong' : 'TargetDown'
+      const alert = name === 'doomed' ? 'HostClockWrong' : 'HostInodesLow'
       return ask(s, 'POST', 'config/v1/rules/changed', { name: `builtin:${alert}`, rules: [{ alert, expr: `${name} > 5` }] })
     }),
     before: adjust,

@@ -50,8 +50,8 @@ async function download(s) {
   await s.go(page, '#/cardinality?unread=1s')
   for (const [link, shown] of [
     [card('Labels with the most values').getByRole('button', { name: 'pod' }), '.panel tbody tr'],
-    [card('Label pairs with the most series').getByRole('button', { name: 'pod=a' }), '.panel tbody tr'],
-    [card('Metrics with the most series').getByRole('button', { name: 'debug_seconds' }), '.breakdown .open'],
+    [card('Label pairs with the most series').locator('button', { hasText: 'pod=a' }), '.panel tbody tr'],
+    [card('Metrics with the most series').locator('button', { hasText: 'debug_seconds' }), '.breakdown .open'],
     ...['debug_seconds', 'pod', 'pod=a'].map((name) => [page.getByRole('link', { name: `Query ${name}`, exact: true }), '.panel tbody tr']),
   ]) {
     await link.click()
@@ -60,7 +60,7 @@ async function download(s) {
     await page.goBack()
     await eventually(advised, ['|debug_seconds'], `the policy after ${link}`, 1000)
   }
-  await card('Metrics').getByRole('button', { name: 'debug_seconds' }).click()
+  await card('Metrics').locator('button', { hasText: 'debug_seconds' }).click()
   await card('How to make debug_seconds smaller').getByText('regex: "debug_seconds", action: drop').waitFor()
   s.check(await page.getByLabel('Unread for').inputValue() === '1s', 'the period is lost on the way')
 
