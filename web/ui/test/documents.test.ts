@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import { namesID } from '../src/data/browse/document'
 import { planText } from '../src/data/browse/explain'
 import { traits } from '../src/data/documents/documents'
 import { policyText } from '../src/data/keyspaces/keys'
@@ -16,3 +17,8 @@ test('an index that expires at once says so', () => {
 test('a policy shows sizes with units', () => {
   expect(policyText({ engine: 'disk', watch: true, watch_bytes: 64 << 20, rate: 1024 })).toBe('watch, watch_bytes 64 MiB, rate 1024')
 })
+
+it.each([
+  ['{"_id": 1}', true], ['{a: {b: 1}, _id : 1}', true], ["{ '_id': 1}", true], ['{"a": "}", "_id": 1}', true],
+  ['{item: {_id: 1}}', false], ['{"note": ", _id: 1"}', false], ['{user_id: 1}', false],
+])('finds whether %s names its _id', (text, names) => expect(namesID(text)).toBe(names))

@@ -7,7 +7,7 @@ import { formatRoute } from '../../shared/route'
 import type { UsageRow } from './usage'
 
 // dropRule writes the name as a regular expression within a string of YAML, which JSON can write.
-export const dropRule = (metric: string) =>
+const dropRule = (metric: string) =>
   `- {source_labels: [__name__], regex: ${JSON.stringify(metric.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&'))}, action: drop}`
 
 // NextSteps takes the label with the most values.
