@@ -18,7 +18,7 @@ test('a policy shows sizes with units', () => {
   expect(policyText({ engine: 'disk', watch: true, watch_bytes: 64 << 20, rate: 1024 })).toBe('watch, watch_bytes 64 MiB, rate 1024')
 })
 
-it.each([
+test.each([
   ['{"_id": 1}', true], ['{a: {b: 1}, _id : 1}', true], ["{ '_id': 1}", true], ['{"a": "}", "_id": 1}', true],
   ['{item: {_id: 1}}', false], ['{"note": ", _id: 1"}', false], ['{user_id: 1}', false],
 ])('finds whether %s names its _id', (text, names) => expect(namesID(text)).toBe(names))
