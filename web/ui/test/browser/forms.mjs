@@ -71,7 +71,7 @@ export const forms = [
   { name: 'an expiry', at: key, opener: 'Set expiry', label: 'Expires in', text: '1h' },
   { name: 'a new field', at: hash, opener: 'Add field', label: 'Value' },
   { name: 'a field', at: hash, opener: 'Edit item', label: 'Value' },
-  { name: 'a new document', at: '#/documents', opener: 'New document', label: 'Document' },
+  { name: 'a new document', at: '#/documents?collection=orders', opener: 'New document', label: 'Document' },
   { name: 'a document', at: '#/documents?collection=orders&id="first"', opener: 'Edit', label: 'Document' },
   { name: 'a new topic', at: '#/topics', opener: 'New topic', label: 'Name' },
   { name: 'a message', at: topic, opener: 'Publish', label: 'Message' },

@@ -5,7 +5,7 @@ import { button, forms, link, withThings } from './forms.mjs'
 import { eventually, importMetrics } from './server.mjs'
 
 // listed keeps a further form from being left out of this test.
-function listed() {
+async function listed() {
   const source = new URL('../../src/', import.meta.url)
   const callers = readdirSync(source, { recursive: true }).filter((name) => name.endsWith('.tsx') && /[=:] useForm\(/.test(readFileSync(new URL(name, source), 'utf8')))
   same(callers.sort(), forms.flatMap((form) => form.file ?? []).sort())
