@@ -172,6 +172,7 @@ async function amounts(s) {
   const page = await s.open({ deviceScaleFactor: 3 }) // lines are some pixels wide
   const constant = (n) => `label_replace(vector(${n}), "n", "${n}", "", "")`
   await s.go(page, `#/query?e0=${e([100, 200, 300].map(constant).join(' or '))}`)
+  await page.locator('.plot canvas').waitFor()
   // heights are where lines of the legend's colours stand in the middle, as shares of the plot.
   const heights = () => page.evaluate(() => {
     const [canvas, over] = [document.querySelector('.plot canvas'), document.querySelector('.u-over').getBoundingClientRect()]
