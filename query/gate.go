@@ -12,9 +12,9 @@ import (
 //  2. Storage tells how many series a selector has, before it reads them. A query with much work is wide, and also needs
 //     a turn. There are about as many turns as cores, so small queries find a free slot and an idle core.
 //  3. A request gives back its slot while it waits for a turn, for memory or for another query. It is then outside.
-//  4. A free turn goes to the waiter that is due first. A waiter with more work is due later, by some seconds at most.
-//  5. A waiter passes the holders that have far more work, with an extra turn. It takes no regular turn from the
-//     waiter that is due first, so none starves.
+//  4. A free turn goes to the waiter that is due first. A waiter with more work is due later.
+//  5. A waiter does not count the holders that have far more work: it passes them, with an extra turn.
+//  6. Once a waiter is due, it does not count those that have passed. It takes the next regular turn, so none starves.
 
 // passFactor is how many times the work of a waiter a holder must have to be passed.
 const passFactor = 4
@@ -77,7 +77,7 @@ func (g *gate) admitsLocked() bool { return g.running+g.excess < g.slots }
 
 func (g *gate) enqueueLocked(t *ticket) {
 	t.ready = make(chan struct{})
-	t.due = t.arrived.Add(delayFor(t.weight))
+	t.due = t.arrived.Add(delayFor(t.weight, g.wait))
 	at, _ := slices.BinarySearchFunc(g.queue, t, func(other, t *ticket) int {
 		if other.due.After(t.due) {
 			return 1
@@ -131,25 +131,23 @@ func (g *gate) turnForLocked(t *ticket) (_ turnKind, fits bool) {
 		return noTurn, g.admitsLocked()
 	case t.weight == 0 || t.turn != noTurn:
 		return noTurn, true
-	case g.regular < g.turns:
+	}
+	hasRoom := g.peersLocked(t) < g.turns
+	if g.regular < g.turns && (hasRoom || time.Since(t.arrived) >= delayFor(t.weight, g.wait)) {
 		return regularTurn, true
 	}
 	// The holders may wait for the memory that this one has, so it must not wait for them.
-	return extraTurn, t.memory.HasTurn() || g.passesLocked(t)
+	return extraTurn, t.memory.HasTurn() || hasRoom && len(g.holders) < g.holdersMax()
 }
 
-// passesLocked reports whether a turn would be free without the holders that t may pass.
-func (g *gate) passesLocked(t *ticket) bool {
-	if len(g.holders) >= g.holdersMax() {
-		return false
-	}
-	peers := 0
+// peersLocked returns how many holders t may not pass.
+func (g *gate) peersLocked(t *ticket) (peers int) {
 	for _, holder := range g.holders {
 		if !holder.long && holder.weight/passFactor < t.weight {
 			peers++
 		}
 	}
-	return peers < g.turns
+	return peers
 }
 
 func (g *gate) giveSlotLocked(t *ticket) {

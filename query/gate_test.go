@@ -183,12 +183,14 @@ func TestLittleWorkPassesMuchWork(t *testing.T) {
 		ask("week 2", "7d")
 		ask("week 3", "7d")
 		hour := ask("hour 1", "1h")
-		ask("hour 2", "1h")
+		second := ask("hour 2", "1h")
 		ask("hour 3", "1h")
 		c.wantBegan("week 1", "week 2", "hour 1", "hour 2")
 		c.finish(hour)
 		c.wantBegan("hour 3")
 		c.finish(week)
+		c.wantBegan() // The hours keep the cores busy.
+		c.finish(second)
 		c.wantBegan("week 3")
 	})
 }
@@ -217,19 +219,40 @@ func TestAStreamOfLessWorkStarvesNobody(t *testing.T) {
 		running := c.wide("hour", "1h")
 		c.wide("week", "7d")
 		c.wantBegan("hour")
-		// The week has 84 times the work of an hour, which is between six and seven doublings.
-		for range 6 {
+		// The week is due 23 seconds after its arrival, and an hour after one second.
+		next := func() {
 			time.Sleep(time.Second)
-			next := c.wide("hour", "1h")
-			c.finish(running)
-			c.wantBegan("hour")
-			running = next
+			before := running
+			running = c.wide("hour", "1h")
+			c.finish(before)
 		}
-		time.Sleep(time.Second)
-		c.wide("hour", "1h")
-		close(running.finish)
-		synctest.Wait()
+		for range 21 {
+			next()
+			c.wantBegan("hour")
+		}
+		for range 3 {
+			next()
+		}
 		if !slices.Contains(c.began, "week") {
+			t.Errorf("began: %q", c.began)
+		}
+	})
+}
+
+func TestThoseThatPassStarveNobody(t *testing.T) {
+	withCrowd(t, Options{TurnsMax: 1}, 0, func(c *crowd) {
+		first := c.wide("first", "7d")
+		c.wide("week", "7d")
+		running := c.wide("hour", "1h")
+		c.finish(first)
+		c.wantBegan("first", "hour")
+		for range 25 {
+			time.Sleep(time.Second)
+			before := running
+			running = c.wide("hour", "1h")
+			c.finish(before)
+		}
+		if at := slices.Index(c.began, "week"); at < 20 {
 			t.Errorf("began: %q", c.began)
 		}
 	})

@@ -37,9 +37,13 @@ func workPerSeries(mint, maxt int64) int64 {
 	return selectSeconds + min(max(maxt/1000-mint/1000, 0), rangeSecondsMax)
 }
 
-// delayFor returns for how long later arrivals without work go before a waiter: a second for each doubling of its work.
-func delayFor(weight int64) time.Duration {
-	return time.Duration(math.Log2(max(float64(weight)/wideWork, 1)) * float64(time.Second))
+// halfDelayWork is the work of a query that lets others go first for half of the longest time: 10,000 series over a day.
+const halfDelayWork = 125 * wideWork
+
+// delayFor returns for how long later arrivals without work go before a waiter. At first that grows in proportion to its work,
+// so the similar queries of a page stay in their order, and the page ends soon. It never reaches most.
+func delayFor(weight int64, most time.Duration) time.Duration {
+	return time.Duration(float64(most) * float64(weight) / (float64(weight) + halfDelayWork))
 }
 
 // ticket is the place of one request at a gate. The goroutines of the request may use it together.

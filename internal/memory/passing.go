@@ -2,11 +2,9 @@ package memory
 
 import "slices"
 
-// A large request passes those that have passFactor times its work, with an extra turn. It does so only while large
-// requests hold a part in passShare of the memory at most, so that it seldom meets one that needs everything.
+// A large request passes those that have passFactor times its work, with an extra turn.
 const (
 	passFactor = 4
-	passShare  = 4
 	// passersPerTurn bounds the extra turns.
 	passersPerTurn = 2
 )
@@ -38,10 +36,9 @@ func (a *Account) HasTurn() bool { return a != nil && a.hasTurn.Load() }
 func (b *Budget) turnsTakenLocked() bool { return len(b.holders)-b.passers >= b.turns() }
 
 // mayPassLocked reports whether a turn would be free without the holders that a may pass.
-// With a, large requests would hold total bytes.
-func (b *Budget) mayPassLocked(a *Account, total int64) bool {
+func (b *Budget) mayPassLocked(a *Account) bool {
 	work := a.work.Load()
-	if work == 0 || total > b.limit/passShare || b.passers >= passersPerTurn*b.turns() {
+	if work == 0 || b.passers >= passersPerTurn*b.turns() {
 		return false
 	}
 	peers := 0

@@ -28,7 +28,7 @@ func TestWhoPassesALargeRequest(t *testing.T) {
 		"similar work":          {10 * mib, 399, 100, false},
 		"no weight":             {10 * mib, 400, 0, false},
 		"a holder of no weight": {10 * mib, 0, 100, false},
-		"a holder of much":      {24 * mib, 400, 100, false},
+		"a holder of much":      {49 * mib, 400, 100, false},
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			u := New(100*mib, Options{}).Use("queries")

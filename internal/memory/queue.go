@@ -110,7 +110,7 @@ func (b *Budget) passLocked(a *Account) bool {
 		case !began && (b.stuck > 0 || total > limit/togetherMax):
 			fits = false
 		case !began && b.turnsTakenLocked():
-			fits = b.mayPassLocked(a, total)
+			fits = b.mayPassLocked(a)
 			a.passer = fits
 		case a.passer: // It may use what the others must leave free, since they do not give way to it.
 			fits = total <= limit
