@@ -186,8 +186,8 @@ func (g *gate) markLong(t *ticket) {
 		t.lasting.Reset(turnLong)
 	default:
 		t.long = true
-		g.dispatchLocked()
 	}
+	g.dispatchLocked()
 }
 
 func (g *gate) takeTurnLocked(t *ticket) {

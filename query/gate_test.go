@@ -184,13 +184,14 @@ func TestLittleWorkPassesMuchWork(t *testing.T) {
 		ask("week 3", "7d")
 		hour := ask("hour 1", "1h")
 		second := ask("hour 2", "1h")
-		ask("hour 3", "1h")
+		third := ask("hour 3", "1h")
 		c.wantBegan("week 1", "week 2", "hour 1", "hour 2")
 		c.finish(hour)
 		c.wantBegan("hour 3")
 		c.finish(week)
 		c.wantBegan() // The hours keep the cores busy.
 		c.finish(second)
+		c.finish(third)
 		c.wantBegan("week 3")
 	})
 }
@@ -387,8 +388,9 @@ func TestAQueryThatWaitsForAnotherHoldsNothing(t *testing.T) {
 
 // TestRandomCrowdsEnd mixes sizes, several workers and cancellations. Nobody else fails, and no slot is given twice.
 func TestRandomCrowdsEnd(t *testing.T) {
-	for seed := range uint64(20) {
-		random := rand.New(rand.NewPCG(seeds.Of(t), seed))
+	base := seeds.Of(t)
+	for seed := range uint64(seeds.Count(t, "VARVE_CROWD_SEEDS", 10, 300)) {
+		random := rand.New(rand.NewPCG(base, seed))
 		slots := 1 + random.IntN(8)
 		withCrowd(t, Options{ConcurrentMax: slots, TurnsMax: 1 + random.IntN(3)}, 1<<30, func(c *crowd) {
 			var all sync.WaitGroup

@@ -114,8 +114,8 @@ func (t *ticket) awaitLocked(limit time.Duration, late error) error {
 	}
 	if t.ready == nil {
 		g.enqueueLocked(t)
-		g.dispatchLocked()
 	}
+	g.dispatchLocked() // Also if another goroutine has queued t: it may have a turn of the memory by now.
 	ready := t.ready
 	if ready == nil {
 		return nil

@@ -56,6 +56,9 @@ func (b *Budget) take(a *Account) error {
 		return &TooLargeError{most, setting}
 	}
 	if b.passLocked(a) {
+		if a.waiters > 0 { // A weight has changed since another goroutine of a began to wait. That one has its bytes now.
+			b.admitLocked()
+		}
 		b.mu.Unlock()
 		return nil
 	}
