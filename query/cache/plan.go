@@ -21,7 +21,7 @@ type Plan struct {
 	// All steps read samples from Earliest to Latest, if Stays is true.
 	Stays            bool
 	Earliest, Latest int64
-	// Ordered says that limitk picks series by their order, which is that of
+	// Ordered says that results depend on the order of series, which is that of
 	// labels as long as no selected series has a metadata label besides its name:
 	// without these two of them may become one.
 	Ordered bool
@@ -160,8 +160,9 @@ func (a *analysis) aggregate(e *parser.AggregateExpr, s scope) {
 		a.visit(e.Param, s)
 		a.parameter(e)
 	}
-	// The order of series decides only the rounding of other aggregations, or their choice among equal values.
-	if e.Op != parser.LIMITK || s.once {
+	// limitk picks series by their order, and a deviation magnifies the rounding of its mean. For the other
+	// aggregations, the order decides only the last bits, or the choice among equal values.
+	if ordered := e.Op == parser.LIMITK || e.Op == parser.STDDEV || e.Op == parser.STDVAR; !ordered || s.once {
 		return
 	}
 	a.plan.Ordered = true
