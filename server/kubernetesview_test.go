@@ -84,7 +84,8 @@ func (v *kubernetesView) rows(name string, minute float64, labels ...string) []s
 	for i, cluster := range []string{"", "sent"} {
 		query := strings.NewReplacer(
 			"$__range_s", "3600", "$__range", "1h", "$__window", "5m", "$__interval", "1m", "$cluster", cluster,
-			"$__auto_30_600", "10m", "${pods:pipe}", v.menus["pods"], "$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
+			"$__auto_30_600", "10m", "${pods:pipe}", v.menus["pods"], "${current:pipe}", v.menus["current"],
+			"$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
 		).Replace(v.queries[name][i])
 		form := url.Values{"query": {query}, "time": {strconv.FormatInt(troubleBegins.Unix()+int64(60*minute), 10)}}
 		a := v.node.do("POST", "/api/v1/query", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
@@ -126,7 +127,8 @@ const brokenNow = ": Broken at the end of the range: Pods"
 func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 	v := startWithKubernetes(t)
 	v.menus = map[string]string{"workload": "cart", "pod": "cart-696998c6bb-cb556"}
-	v.wantNamedPods()
+	v.wantNamedPods(16)
+	v.wantNamedPods(9.5)
 	v.wantTroubles()
 	v.wantResources()
 	v.wantRollouts()
@@ -143,21 +145,23 @@ func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 		"cart-58d6bb9f4c-gqtb4 0, cart-58d6bb9f4c-m2rg5 0, cart-696998c6bb-cb556 7, cart-696998c6bb-hgvkp 6")
 }
 
-// wantNamedPods checks that the list of a node's pods changes no result of its page, and keeps that list for the other checks.
-func (v *kubernetesView) wantNamedPods() {
-	const minute = 16
-	pods := strings.ReplaceAll(strings.Join(v.rows("node: menu pods", minute, "pod"), "|"), " 1", "")
-	if !strings.Contains(pods, "|cart-696998c6bb-cb556|") {
-		v.t.Errorf("the pods of the node lack one that is gone: %s", pods)
+// wantNamedPods checks that the lists of a node's pods change no result of its page, and keeps them for the other checks.
+func (v *kubernetesView) wantNamedPods(minute float64) {
+	list := func(menu string) string {
+		return strings.ReplaceAll(strings.Join(v.rows("node: menu "+menu, minute, "pod"), "|"), " 1", "")
+	}
+	lists := map[string]string{"pods": list("pods"), "current": list("current")}
+	if !strings.Contains(lists["pods"], "|cart-696998c6bb-cb556|") || !strings.Contains(lists["current"], "|ledger-0|") {
+		v.t.Errorf("the node has the pods %q", lists)
 	}
 	for name := range v.queries {
 		if !strings.HasPrefix(name, "node: ") {
 			continue
 		}
-		v.menus["pods"] = ".*"
-		all := v.rows(name, minute, "namespace", "pod")
-		v.menus["pods"] = pods
-		v.want(name, minute, "namespace pod", strings.Join(all, ", "))
+		maps.Copy(v.menus, map[string]string{"pods": ".*", "current": ".*"})
+		all := v.rows(name, minute, "namespace", "pod", "name", "reason")
+		maps.Copy(v.menus, lists)
+		v.want(name, minute, "namespace pod name reason", strings.Join(all, ", "))
 	}
 }
 
@@ -171,6 +175,7 @@ func TestANodeWithManyPodsNamesNone(t *testing.T) {
 	}
 	v.node.do("POST", "/api/v1/import/prometheus", lines.String()).want(t, "the pods", 204, "")
 	v.want("node: menu pods", 1, "pod", ".* 751")
+	v.want("node: menu current", 1, "pod", ".* 751")
 }
 
 func (v *kubernetesView) wantTroubles() {

@@ -12,7 +12,7 @@
 
 import { windowName } from '../../../graph/variables'
 import { styled, type Content, type Link, type Mapping, type SavedPanel, type Style, type TableColumn, type Variable } from '../../../shared/view'
-import { byPod, current, ofChosenWorkload, onPod, podsOf, podsOfNode, rollouts, seenIn, selectorFor, workloads } from './pods'
+import { byPod, current, ofChosenWorkload, onPod, podLists, podsOf, rollouts, seenIn, selectorFor, workloads } from './pods'
 import type { Cadvisor, Level, Pods, Resource } from './pods'
 import { troubles, volumesUsed } from './troubles'
 
@@ -156,9 +156,9 @@ function workloadTable(pods: Pods): SavedPanel {
 const podStates = words(['gone'], ['finished'], ['failed', 'warning'], ['ready'], ['not ready', 'bad'])
 
 // podState returns for each pod the index of its state in podStates. "or" keeps the first state that applies.
-function podState({ phase, notReady, unfinished, select, named }: Pods): string {
+function podState({ phase, notReady, unfinished, select, namedNow }: Pods): string {
   const states = [`4 * (${notReady})`, `3 * (${unfinished})`, `2 * group ${byPod} (${phase('Failed')})`, `group ${byPod} (${phase('Succeeded')})`]
-  return [...states, `0 * group ${byPod} (${inRange(select('kube_pod_owner', ...named))})`].join('\nor ')
+  return [...states, `0 * group ${byPod} (${inRange(select('kube_pod_owner', ...namedNow))})`].join('\nor ')
 }
 
 // nodeOf has the node of each pod, or its last one.
@@ -255,8 +255,8 @@ function menus(level: Level, { clusters, workload }: Found): Variable[] {
     { name: 'workload', label: 'workload', kind: 'query', match: `group by (workload) (${owners})`, values: workload ? [workload] : undefined },
     { name: 'pod', label: 'pod', kind: 'query', match: ofChosenWorkload(owners) },
   ]
-  const pods: Variable = { name: 'pods', label: 'pod', kind: 'query', match: podsOfNode(), multiple: true, hidden: true }
-  return [cluster, ...(level === 'node' ? [ofLabel('node', 'kube_node_status_condition'), pods] : below.slice(0, ['cluster', 'namespace', 'workload', 'pod'].indexOf(level)))]
+  const lists = Object.entries(podLists()).map(([name, match]): Variable => ({ name, label: 'pod', kind: 'query', match, multiple: true, hidden: true }))
+  return [cluster, ...(level === 'node' ? [ofLabel('node', 'kube_node_status_condition'), ...lists] : below.slice(0, ['cluster', 'namespace', 'workload', 'pod'].indexOf(level)))]
 }
 
 // kubernetes returns the dashboard of a level. Each level has some tables above its graphs, and some below them. deployments is the

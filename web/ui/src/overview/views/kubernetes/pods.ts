@@ -40,10 +40,14 @@ export function selectorFor(level: Level) {
 // ofChosenWorkload keeps the series whose label workload equals $workload. That label is computed, so no selector can match it.
 export const ofChosenWorkload = (expr: string) => `(${expr})\nand on (workload) ${withLabel('vector(1)', 'workload', '$workload')}`
 
+// namedIn has the matcher that spares a node's page the series of all other pods (podLists). It changes no result: a join or the label
+// node still decides, since another namespace may have a pod of the same name.
+const namedIn = (level: Level, list: string) => (level === 'node' ? [`pod=~"\${${list}:pipe}"`] : [])
+
 // workloads has one series for each pod, with the label workload. A static pod and a pod without a controller are workloads
 // themselves. Two workloads may have used the same pod name within a range. topk then picks one, because a join needs a unique match.
 export function workloads(level: Level, read: Read): string {
-  const owners = (...matchers: string[]) => read(selectorFor(level)('kube_pod_owner', ...matchers))
+  const owners = (...matchers: string[]) => read(selectorFor(level)('kube_pod_owner', ...matchers, ...namedIn(level, 'current')))
   const controlled = (kinds: string) => owners('owner_is_controller="true"', `owner_kind${kinds}`)
   return `topk ${byPod} (1, group by (namespace, pod, workload) (
   ${ofReplicaSet(controlled('="ReplicaSet"'), 'owner_name')}
@@ -53,15 +57,16 @@ export function workloads(level: Level, read: Read): string {
 ))`
 }
 
-// podsNamedMax keeps a query that names the pods five times within the server's limit of 256 KiB.
-const podsNamedMax = 750
-
-// podsOfNode gives the values of the hidden variable $pods: the pods that the chosen node had in the range, or just before it, where a
-// graph's first step may lie. For more pods than a query can name, it gives a pattern that matches all.
-export function podsOfNode(): string {
+// podLists gives the values of two hidden variables of a node's page. $pods has the pods that the node had in the range, or just before
+// it, where a graph's first step may lie. $current has those at the end of the range. A query repeats $pods up to five times and
+// $current twenty times, and has to stay within the server's 256 KiB. So a longer list becomes a pattern that matches all pods.
+export function podLists(): Record<string, string> {
   const info = selectorFor('node')('kube_pod_info', 'node="$node"')
-  const names = `group by (pod) (last_over_time(${info}[$__range]) or last_over_time(${info}[$__auto_30_600] offset $__range))`
-  return `${withLabel(`count(${names}) > ${podsNamedMax}`, 'pod', '.*')}\nor on () ${names}`
+  const atMost = (count: number, expr: string) => `${withLabel(`count(${expr}) > ${count}`, 'pod', '.*')}\nor on () ${expr}`
+  return {
+    pods: atMost(750, `group by (pod) (last_over_time(${info}[$__range]) or last_over_time(${info}[$__auto_30_600] offset $__range))`),
+    current: atMost(180, `group by (pod) (${info})`),
+  }
 }
 
 export type Resource = 'cpu' | 'memory'
@@ -76,9 +81,7 @@ export function podsOf(level: Level, has: Cadvisor) {
   const select = selectorFor(level)
   // withInit selects kube_pod_container_NAME together with kube_pod_init_container_NAME.
   const withInit = (name: string, ...more: string[]) => select('', `__name__=~"kube_pod_(init_)?container_${name}"`, ...more)
-  // named spares a node's page the series of all other pods, where it reads the whole range. It changes no result: only and the label
-  // node still decide, since another namespace may have a pod of the same name.
-  const named = level === 'node' ? ['pod=~"${pods:pipe}"'] : []
+  const [named, namedNow] = [namedIn(level, 'pods'), namedIn(level, 'current')]
   // cadvisor selects a metric of cAdvisor for the containers. It leaves out the pod's total (container="") and the sandbox
   // (container="POD"), which would count twice. Where there are no series for containers, it takes the total.
   const ofNode = level === 'node' && has.node ? ['node="$node"'] : named
@@ -91,11 +94,11 @@ export function podsOf(level: Level, has: Cadvisor) {
     return level === 'workload' ? `(${expr})\nand ${onPod} (${ofChosenWorkload(workloads(level, read))})` : expr
   }
 
-  const phase = (pattern: string, ...more: string[]) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`, ...more)} == 1`
+  const phase = (pattern: string, ofPods = namedNow) => `${select('kube_pod_status_phase', `phase=~"${pattern}"`, ...ofPods)} == 1`
   const finished = phase('Succeeded|Failed')
   const unfinished = `group ${byPod} (${phase('Pending|Running')})`
   // A pod that is not scheduled yet has no condition Ready, so the phase Pending also counts as not ready.
-  const notReady = `group ${byPod} (${select('kube_pod_status_ready', 'condition="true"')} == 0 or ${phase('Pending')}) unless ${onPod} ${finished}`
+  const notReady = `group ${byPod} (${select('kube_pod_status_ready', 'condition="true"', ...namedNow)} == 0 or ${phase('Pending')}) unless ${onPod} ${finished}`
 
   // used is each container's use of CPU, in cores, or of memory, in bytes. After a restart, the series of the dead container overlaps
   // that of the new one, so it takes the maximum and not the sum.
@@ -110,7 +113,7 @@ export function podsOf(level: Level, has: Cadvisor) {
     const nodes = { cluster: ['node!=""'], namespace: ['node!=""'], workload: [], pod: [], node: ['node="$node"'] }[level]
     const of = (kind: string) => select(`kube_pod_${kind}_resource_${what}`, `resource="${resource}"`, ...nodes)
     const sidecars = `${of('init_container')} and on (namespace, pod, container) ${select('kube_pod_init_container_status_running', ...named)} == 1`
-    return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${phase('Succeeded|Failed', ...named)}`
+    return `max ${by} (${of('container')} or ${sidecars})\nunless ${onPod} ${phase('Succeeded|Failed', named)}`
   }
 
   // restarts, below, counts the restarts within a window: the counter's highest value minus its value before the window. That gives
@@ -123,8 +126,8 @@ export function podsOf(level: Level, has: Cadvisor) {
   const before = (window: string) => count('min', `${counters} offset ${window}`)
   const restarts = (window: string) => `${highest(window)}\n- (${before(window)} or ${lowest(window)})`
   // recentRestarts is cheaper, and misses a restart before the first sample of its window.
-  const allCounters = withInit('status_restarts_total')
-  const recentRestarts = (window: string) => `${highest(window, allCounters)}\n- ${lowest(window, allCounters)}`
+  const countersNow = withInit('status_restarts_total', ...namedNow)
+  const recentRestarts = (window: string) => `${highest(window, countersNow)}\n- ${lowest(window, countersNow)}`
 
   // restartsInRange counts over the dashboard's whole range. A young pod, created within the range, counts from 0, because it may have
   // restarted before its first scrape.
@@ -132,7 +135,7 @@ export function podsOf(level: Level, has: Cadvisor) {
   const restartsInRange = `${highest('$__range')}
 - (${before('$__range')} or ${lowest('$__range')} * 0 and on (namespace, pod, uid) ${young} or ${lowest('$__range')})`
 
-  return { level, has, select, withInit, cadvisor, only, named, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
+  return { level, has, select, withInit, cadvisor, only, namedNow, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
 }
 
 // rollouts is the expression from which the graphs get their marks for rollouts. It has a series only at the step after a workload has

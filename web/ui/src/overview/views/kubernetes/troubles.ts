@@ -32,7 +32,7 @@ function evicted({ select }: Pods): string {
 // troubledPods has a series for each failing pod, with one reason. Pods that wait on purpose or are being deleted are left out. So are
 // those that have finished, unless they were just evicted.
 function troubledPods(pods: Pods): string {
-  const { select, withInit, phase, finished, recentRestarts } = pods
+  const { select, withInit, phase, finished, recentRestarts, namedNow } = pods
   const waiting = (matcher: string) => `${withInit('status_waiting_reason', matcher)} == 1`
   const backingOff = waiting('reason="CrashLoopBackOff"')
   // These containers wait for a specific cause, such as ImagePullBackOff. The excluded values name no cause.
@@ -51,14 +51,15 @@ function troubledPods(pods: Pods): string {
   const crashing = `(${killedForMemory} or ${onContainer} ${exits})\nand ${onContainer} (${recentRestarts('6m')} > 0 or ${backingOff})`
 
   // A pod is stuck if it is not ready, already existed five minutes ago, and was never ready in the last two minutes.
-  const ready = select('kube_pod_status_ready', 'condition="true"')
+  const ready = select('kube_pod_status_ready', 'condition="true"', ...namedNow)
+  const owner = select('kube_pod_owner', ...namedNow)
   const stuck = `(${waiting('reason="ContainerCreating"')} or ${onPod} ${because('Not ready', `${ready} == 0 or ${phase('Pending')}`)})
-and on (namespace, pod, uid) last_over_time(${select('kube_pod_owner')}[3m] offset 5m) unless ${onPod} max_over_time(${ready}[2m]) == 1`
+and on (namespace, pod, uid) last_over_time(${owner}[3m] offset 5m) unless ${onPod} max_over_time(${ready}[2m]) == 1`
 
   // A pod is mostly down if it was not ready for about half of 15 minutes, and at some time in the last five. Three changes mean two
   // outages, so one long outage leaves the table with its repair. A young pod has too few samples to tell.
   const mostlyDown = because('Often not ready', `${ready} and avg_over_time(${ready}[15m]) < 0.54 and changes(${ready}[15m]) >= 3
-and min_over_time(${ready}[5m]) == 0 and on (namespace, pod, uid) last_over_time(${select('kube_pod_owner')}[3m] offset 7m)`)
+and min_over_time(${ready}[5m]) == 0 and on (namespace, pod, uid) last_over_time(${owner}[3m] offset 7m)`)
 
   // The reasons are ordered from the most specific to the least. "or" keeps the first one that a pod has.
   const reasons = [
