@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-all_parts=(ingestion senders scrapes flood storage queries alerts late forwarding cluster shards regions large archive)
+all_parts=(ingestion senders scrapes flood storage queries morning alerts late forwarding cluster shards regions large archive)
 
 binary=$(realpath -e "${1:?name the binary}")
 peers=$(realpath -m "${2:?name the folder of the peers}")
@@ -75,6 +75,9 @@ part_queries() {
 		--sets=shortlived,month,deletion,backfill,paths,federation,single,names,sealednative
 	show compare --what=rules --rule-sets=public --only=varve,prometheus
 }
+
+# It gives the section The dashboard Kubernetes.
+part_morning() { show compare --what=queries --sets=morning $no_prometheus; }
 
 part_alerts() { show benchmark -bench BuiltinGroups ./rules; }
 

@@ -39,6 +39,8 @@ type target struct {
 	names    map[string]string // replace label values of the page
 	from, to time.Duration
 	paces    []pace // the oldest first
+	scraper  int    // targets with the same one are scraped at the same times; 0: at times of its own
+	goesOn   bool   // in another target, so it needs no stale markers
 }
 
 // pace is the interval of scrapes after since, until the next pace begins.
@@ -184,7 +186,7 @@ func (s *historySource) Next(ctx context.Context) (body bench.Body, ok bool) {
 		t := &s.history.targets[s.target]
 		if s.line == 0 {
 			marker := t.to + tick
-			s.ends = s.history.stale && s.from < marker && marker <= s.to && len(t.scrapes(s.times[:0], t.from, t.to)) > 0
+			s.ends = s.history.stale && !t.goesOn && s.from < marker && marker <= s.to && len(t.scrapes(s.times[:0], t.from, t.to)) > 0
 			s.times = t.scrapes(s.times[:0], s.from, s.to)
 			if s.ends {
 				s.times = append(s.times, marker)
@@ -211,7 +213,8 @@ func (s *historySource) appendSeries(t *target) {
 		series = series.bytes(1, one)
 	}
 	seed := scramble(uint64(s.target))
-	endMillis := s.end.UnixMilli() - int64(seed%uint64(tick.Milliseconds()))
+	early := scramble(uint64(cmp.Or(t.scraper, s.target)))
+	endMillis := s.end.UnixMilli() - int64(early%uint64(tick.Milliseconds()))
 	if m.Kind != bench.Bucket { // the buckets of a target rise together
 		seed = scramble(seed + uint64(s.line))
 	}

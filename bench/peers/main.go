@@ -9,7 +9,8 @@
 // Read main.go first, then servers.go and measure.go; for the queries
 // queries.go, questions.go and ask.go; for -what=rules rules.go; for several nodes cluster.go;
 // for series that begin and end history.go, then edges.go and week.go; for -what=flood flood.go;
-// for -what=layout layout.go, then traffic.go; for the bytes of real senders replayloads.go, then replay.go.
+// for -what=layout layout.go, then traffic.go; for the bytes of real senders replayloads.go, then replay.go;
+// for many people at one dashboard morning.go.
 package main
 
 import (

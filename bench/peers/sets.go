@@ -41,6 +41,7 @@ func scenarioNamed(name string) scenario {
 		"export":     measureExport,
 		"kubernetes": measureKubernetes,
 		"node":       measureNode,
+		"morning":    measureMorning,
 
 		// Scraping.
 		"scrape": measureScrape,
