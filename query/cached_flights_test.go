@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/promql"
 
+	"github.com/varve-db/varve/internal/bubble"
 	"github.com/varve-db/varve/query/cache"
 	"github.com/varve-db/varve/query/exec"
 )
@@ -44,7 +45,7 @@ func (v pausedView) Select(ctx context.Context, mint, maxt int64, ms []*labels.M
 }
 
 func TestEqualQueriesAreComputedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		k := newKept(t, 1)
 		defer func() { _ = k.db.Close() }()
 		k.send(k.sent, k.now, 15*time.Second, 1)
@@ -95,7 +96,7 @@ func TestEqualQueriesAreComputedOnce(t *testing.T) {
 }
 
 func TestWaitingQueriesFindTheResult(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		k := newKept(t, 1)
 		defer func() { _ = k.db.Close() }()
 		k.send(k.sent, k.now, 15*time.Second, 1)

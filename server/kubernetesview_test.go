@@ -33,7 +33,10 @@ type kubernetesView struct {
 // newKubernetesView starts a node without samples.
 func newKubernetesView(t *testing.T) *kubernetesView {
 	t.Helper()
-	now := func(_ *config.Config, o *Options) { o.Now = func() time.Time { return troubleBegins.Add(time.Hour) } }
+	now := func(_ *config.Config, o *Options) {
+		o.Now = func() time.Time { return troubleBegins.Add(time.Hour) }
+		o.CacheCostMin = -1
+	}
 	return &kubernetesView{t: t, node: startFull(t, t.TempDir(), now), queries: readViewQueries(t, "kubernetes.json.gz")}
 }
 
@@ -77,16 +80,21 @@ func writeRecorded(t *testing.T, to *bytes.Buffer, metric map[string]string, s k
 	}
 }
 
+// filled returns a query with the values of its variables.
+func (v *kubernetesView) filled(query, cluster string) string {
+	return strings.NewReplacer(
+		"$__range_s", "3600", "$__range", "1h", "$__window", "5m", "$__interval", "1m", "$__auto_30_600", "10m", "$cluster", cluster,
+		"$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
+		"${pods:pipe}", v.menus["pods"], "${current:pipe}", v.menus["current"],
+	).Replace(query)
+}
+
 // rows returns the sorted series of a query at a minute, each as some of its labels and its value. Both clusters have to agree.
 func (v *kubernetesView) rows(name string, minute float64, labels ...string) []string {
 	v.t.Helper()
 	var both [2][]string
 	for i, cluster := range []string{"", "sent"} {
-		query := strings.NewReplacer(
-			"$__range_s", "3600", "$__range", "1h", "$__window", "5m", "$__interval", "1m", "$cluster", cluster,
-			"$__auto_30_600", "10m", "${pods:pipe}", v.menus["pods"], "${current:pipe}", v.menus["current"],
-			"$namespace", "shop", "$workload", v.menus["workload"], "$pod", v.menus["pod"], "$node", "node",
-		).Replace(v.queries[name][i])
+		query := v.filled(v.queries[name][i], cluster)
 		form := url.Values{"query": {query}, "time": {strconv.FormatInt(troubleBegins.Unix()+int64(60*minute), 10)}}
 		a := v.node.do("POST", "/api/v1/query", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
 		if a.code != 200 || strings.Contains(a.body, `"warnings"`) {
@@ -127,11 +135,12 @@ const brokenNow = ": Broken at the end of the range: Pods"
 func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 	v := startWithKubernetes(t)
 	v.menus = map[string]string{"workload": "cart", "pod": "cart-696998c6bb-cb556"}
-	v.wantNamedPods(16)
 	v.wantNamedPods(9.5)
+	v.wantNamedPods(16)
 	v.wantTroubles()
 	v.wantResources()
 	v.wantRollouts()
+	v.wantCachedGraphs()
 
 	// Two replicas of kube-state-metrics run at minute 16, and the pod is gone.
 	for name := range v.queries {
@@ -154,8 +163,8 @@ func (v *kubernetesView) wantNamedPods(minute float64) {
 	if !strings.Contains(lists["pods"], "|cart-696998c6bb-cb556|") || !strings.Contains(lists["current"], "|ledger-0|") {
 		v.t.Errorf("the node has the pods %q", lists)
 	}
-	for name := range v.queries {
-		if !strings.HasPrefix(name, "node: ") {
+	for name, queries := range v.queries {
+		if !strings.Contains(queries[0], ":pipe}") {
 			continue
 		}
 		maps.Copy(v.menus, map[string]string{"pods": ".*", "current": ".*"})
@@ -221,6 +230,31 @@ func (v *kubernetesView) wantResources() {
 	// These are the sums of the containers in the recording, without sandboxes and the totals of pods.
 	v.want("cluster: Namespaces: Memory", 9.5, "namespace", "kube-system 24752128, monitoring 82198528, shop 5324800, team 372736")
 	v.want("pod: Containers: Restarts", 9.5, "container", "app 6")
+}
+
+// wantCachedGraphs refreshes each graph of each level, which has to find a cached result.
+func (v *kubernetesView) wantCachedGraphs() {
+	hits := 0
+	for name, queries := range v.queries {
+		if !strings.Contains(name, " graph: ") && !strings.HasSuffix(name, ": rollouts") {
+			continue
+		}
+		// Two names may have the same query. Each gets its own steps, so that only the refresh finds a result.
+		start := troubleBegins.UnixMilli() + int64(hits)
+		for _, from := range []int64{start, start + 60_000} {
+			form := url.Values{"query": {v.filled(queries[0], "")}, "step": {"60"}}
+			form.Set("start", time.UnixMilli(from).Format(time.RFC3339Nano))
+			form.Set("end", time.UnixMilli(from).Add(20*time.Minute).Format(time.RFC3339Nano))
+			v.node.do("POST", "/api/v1/query_range", form.Encode(), "Content-Type", "application/x-www-form-urlencoded").want(v.t, name, 200, "success")
+		}
+		hits++
+		if !strings.Contains(v.node.get("/metrics").body, fmt.Sprintf("\nvarve_query_cache_hits_total %d\n", hits)) {
+			v.t.Fatalf("%s is not cached", name)
+		}
+	}
+	if hits < 50 {
+		v.t.Errorf("the five levels have only %d queries for graphs", hits)
+	}
 }
 
 func (v *kubernetesView) wantRollouts() {
