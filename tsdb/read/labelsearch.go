@@ -36,7 +36,8 @@ func (q *Querier) searchLabels(ctx context.Context, query block.LabelQuery, hint
 	query.Memory = series.NewLease(ctx)
 	all := stringUnion{limit: query.Limit, memory: query.Memory}
 	// A dashboard asks whether a metric has some series, as the values of its name. One generation can tell that.
-	hasOneValue := !query.Names && slices.ContainsFunc(ms, func(m *labels.Matcher) bool { return m.Name == query.Label && m.Type == labels.MatchEqual })
+	namesValue := func(m *labels.Matcher) bool { return m.Name == query.Label && m.Type == labels.MatchEqual }
+	hasOneValue := !query.Names && slices.ContainsFunc(ms, namesValue)
 	for _, from := range append(q.outlasting(), q) {
 		if query.Names && len(ms) > 0 && from.expiry.Last > from.maxt { // some series have expired
 			names, err := from.selectedNames(ctx, ms)
