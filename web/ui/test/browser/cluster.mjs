@@ -45,6 +45,11 @@ export async function cluster(s, binary) {
     await verdict.getByText('All is well: 3 nodes').waitFor({ timeout: 60000 })
     s.check((await page.getByText('votes, leader of').count()) >= 1, 'no node leads the samples')
     await s.shoot(page, 'cluster-well')
+    await s.go(page, '#/queries', nodes[0].at)
+    await page.getByText('queries that this node, a, got for the tenant anonymous').waitFor()
+    const others = await page.locator('.whose a[href^=http]').evaluateAll((links) => links.map((link) => link.href))
+    s.check(String(others) === String(nodes.slice(1).map((n) => `${n.at}#/queries`)), `Query load leads to ${others}`)
+    await s.go(page, '#/cluster', nodes[0].at)
 
     await end(nodes[2])
     await verdict.getByText('Writes and queries work, but c is').waitFor()
