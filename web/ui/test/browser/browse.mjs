@@ -121,7 +121,8 @@ async function inTree(s, page, look, at) {
 
   // A count that breaks off says that it is partial, and goes on from there.
   page.tolerant = true
-  await page.route(/browse.*after=\w/, (route) => route.abort(), { times: 1 })
+  const failure = { status: 500, json: { status: 'error', errorType: 'internal', error: 'a test' } } // After an outage it would ask again by itself.
+  await page.route(/browse.*after=\w/, (route) => route.fulfill(failure), { times: 1 })
   await s.go(page, '#/keys?space=redis:0', at)
   await sees('The counts are partial')
   await sees(/^at least [\d,]+ keys$/)

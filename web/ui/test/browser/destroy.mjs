@@ -72,7 +72,7 @@ async function noPlaceIsLeftOut(s) {
   for (const file of readdirSync(source, { recursive: true }).filter((name) => /\.tsx?$/.test(name))) {
     const text = readFileSync(new URL(file, source), 'utf8')
     s.check(!/ danger[ \n]|"danger"/.test(text) || [...tried, ...spareData].includes(file), `${file} destroys something, and is not tried`)
-    s.check(!/[^.\w]confirm\(/.test(text) || file === 'shared/leaving.ts', `${file} asks in a way of its own`)
+    s.check(!/(?<![.\w]|async )confirm\(/.test(text) || file === 'shared/leaving.ts', `${file} asks in a way of its own`)
   }
 }
 

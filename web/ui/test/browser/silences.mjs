@@ -84,4 +84,4 @@ const tasks = (s) => eachLook(s, async (page, look) => {
   await page.getByText('1 rule named').waitFor()
 })
 
-export const silencing = (s) => withServer(s, { files, flags: () => ['--config.file=prometheus.yml', '--alertmanager.config.file=alertmanager.yml'] }, [fill, tasks])
+export const silencing = (s) => withServer(s, { files, flags: () => ['--config.file=prometheus.yml', '--alertmanager.config.file=alertmanager.yml', '--rules.own-alerts=false'] }, [fill, tasks])
