@@ -28,9 +28,10 @@
 #   make soak      long: every test with VARVE_LONG=1, and fuzzing. Its parts are soak-packages,
 #                  soak-storage, soak-nodes, soak-e2e, soak-archive, soak-redis, soak-mongo, soak-otel
 #                  and drills. .ci/run make TARGET first installs the servers that they compare with
-#   make soak-cluster  long: the next three targets
+#   make soak-cluster  long: soak-storm, soak-accounts and soak-race
 #   make soak-storm  a storm of faults for STORMTIME, flipped bits, an upgrade from OLDER,
 #                  simulated clusters, SEEDS each, and shards, ROUNDS each; wants root
+#   make soak-shards  long: three shards with SHARDMB of samples under faults for SHARDTIME; needs root
 #   make soak-accounts  the accounting test, for each range of seeds in ACCOUNTS
 #   make soak-race  all tests of shards under the race detector
 #   make soak-flood  long: cardinality explosions on 512 MiB; FLOOD selects trials,
@@ -105,6 +106,8 @@ ROUNDS   ?= 20
 SOAKTIME ?= 30m
 STORMTIME ?= 30m
 STORMBITS ?= 200
+SHARDTIME ?= 2h
+SHARDMB  ?= 3000
 SEEDS    ?= 200
 # Each range has stories of its own: see server/shardtest/README.md.
 STORY_SEEDS := 1-300 100001-100100 200001-200100 300001-300020 400001-400050 500001-500100 700001-700050
@@ -132,7 +135,7 @@ QUERYFLAGS ?=
 BROWSERPARTS ?=
 PEERFLAGS ?= --captures $(CAPTURES)/node_1s.tsd.zst,$(CAPTURES)/goapp_1s.tsd.zst
 
-.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e e2e-waiting e2e-first overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel soak-kubernetes bin/otel recordings web web-browser clean
+.PHONY: help run demo build install release chart-files test-release test-kubernetes check lint types test test-changed test-all oracles test-ui e2e e2e-waiting e2e-first overload clients drills soak soak-packages soak-storage soak-nodes soak-e2e soak-archive soak-cluster soak-storm soak-shards soak-accounts soak-race soak-flood fuzz fuzz-columns fuzz-promql bench bench-metrics bench-peers bench-queries bench-rules bench-flood bench-shards bench-layout bench-cluster bench-scale bench-large bench-regions bench-keys bench-redis soak-redis bench-mongo soak-mongo soak-otel soak-kubernetes bin/otel recordings web web-browser clean
 
 # A bare make prints the head of this file.
 help:
@@ -215,7 +218,7 @@ else
 endif
 
 # Under these tests the binary stops at a broken invariant, as every test binary does.
-e2e drills soak soak-e2e soak-archive soak-redis soak-mongo soak-otel soak-storm soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
+e2e drills soak soak-e2e soak-archive soak-redis soak-mongo soak-otel soak-storm soak-shards soak-flood: LDFLAGS += -X github.com/varve-db/varve/internal/invariant.enforced=yes
 
 E2ETEST = VARVE_BINARY=$(CURDIR)/$(BINARY) $(STATIC) $(GOTEST) -vet=off -parallel 6 -count=1 -timeout 25m
 # It waits a minute for its senders. In its own process it need not wait for the serial tests of its package as well.
@@ -309,6 +312,10 @@ soak-storm: build bin/varve-$(TOO_OLD) $(if $(OLDER),bin/varve-$(OLDER))
 	VARVE_SIM_SEEDS=$(SEEDS) $(STATIC) go test -timeout 24h -count=1 -run 'Simulation|Replicas|Storm' \
 		./cluster/... ./replica/... ./shard/... ./keys/antientropy ./keys/quorum ./server/relocated
 	VARVE_SEED=random $(LONGTEST) -count=$(ROUNDS) -run 'Simulated|AnOutage' ./shard/control
+
+soak-shards: build
+	VARVE_BINARY=$(CURDIR)/$(BINARY) VARVE_SHARDS_TIME=$(SHARDTIME) VARVE_SHARDS_MB=$(SHARDMB) \
+		$(STATIC) $(GOTEST) -vet=off -tags e2e -count=1 -timeout 24h -v -run '^TestSoak$$' ./e2e/storm
 
 soak-accounts:
 	status=0; for range in $(ACCOUNTS); do \

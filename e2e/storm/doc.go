@@ -12,9 +12,11 @@
 //	VARVE_STORM         a duration: run all kinds of faults, again and again for so long
 //	VARVE_STORM_FAULTS  a regular expression: run only the faults with such names
 //	VARVE_STORM_NODES   the number of nodes (3)
-//	VARVE_STORM_LIGHT   a quarter of the load, and no pauses are judged
+//	VARVE_STORM_LIGHT   a quarter of the load, and no pauses are judged; in TestSoak, a starved machine excuses pages
 //	VARVE_STORM_BITS    how many bits TestDamage flips
 //	VARVE_STORM_KEEP    keep the logs of a run that passes, too
+//	VARVE_SHARDS_TIME   a duration: run TestSoak for so long
+//	VARVE_SHARDS_MB     its samples on all nodes together (3000)
 //	VARVE_OLDER         the program that the upgrades begin with
 //
 // As root the tests move into network and mount namespaces of their own. Each node then has
@@ -27,6 +29,9 @@
 // TestShards runs the same doors and faults on two shards, through a grow, a split, moves of keys, a
 // cancel, a drain and a restore. placements says where the doors' keys lie. With VARVE_STORM and VARVE_OLDER it
 // begins as an upgrade. TestUpgradeOfShardsAndRegions upgrades two shards and another region.
+//
+// TestSoak runs three shards with real sizes and the default intervals, and also judges the pages and the
+// nodes' resources. Its files begin with soak_, and its faults are the rows of soakFaults.
 //
 // A new door is a file with a function that returns a door, and a row in doors. A new fault is
 // a function and a row in faults.

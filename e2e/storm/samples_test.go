@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/klauspost/compress/snappy"
@@ -61,7 +62,9 @@ func (n *node) matrix(ctx context.Context, path string) (map[int64]map[string]fl
 	}
 	// The ledgers know which samples may still be on their way from the other region. Only tests with
 	// regions delete series, and none of those that a ledger has.
-	if slices.ContainsFunc(answer.Warnings, func(w string) bool {
+	if warned, accepted := ctx.Value(warnedKey{}).(*atomic.Bool); accepted {
+		warned.CompareAndSwap(false, len(answer.Warnings) > 0)
+	} else if slices.ContainsFunc(answer.Warnings, func(w string) bool {
 		return n.region == "" || !onItsWay.MatchString(w) && !causeOnItsWay.MatchString(w)
 	}) {
 		return nil, wrongf("%s warns: %q", path, answer.Warnings)
