@@ -110,8 +110,9 @@ const visit = ([address, loaded]) => Object.defineProperty(async (s) => {
     const end = await begin(s, page)
     try {
       await pass(page, () => says(/up to \d.* old, from 2/), `the age (${name})`)
-      const offered = (await enabled(page)).filter((text) => usesValues.test(text))
-      s.check(offered.length === 0, `${address} (${name}) offers ${offered}`)
+      // A button may use another load than the one that has failed first.
+      const offered = async () => (await enabled(page)).filter((text) => usesValues.test(text))
+      await pass(page, async () => (await offered()).length === 0, '').catch(async () => s.check(false, `${address} (${name}) offers ${await offered()}`))
       const main = await page.getByRole('main').innerText()
       s.check(!main.includes('Failed to fetch'), `${address} (${name}) speaks the browser's words`)
       const colour = await page.locator('main').evaluate((e) => ['--good', '--muted'].map((name) => getComputedStyle(e).getPropertyValue(name)))
