@@ -23,7 +23,8 @@ func (r *request) refusal(err error) *api.Refusal {
 	case errors.Is(err, redisdb.ErrNoGroup):
 		return api.Refuse(fasthttp.StatusNotFound, "not_found", "the topic %q has no group %q: PUT creates it", r.topic, r.group)
 	case errors.Is(err, redisdb.ErrNoMessage):
-		return api.Refuse(fasthttp.StatusNotFound, "not_found", "the topic %q has no such message: it may have been revived or removed", r.topic)
+		return api.Refuse(fasthttp.StatusNotFound, "not_found",
+			"the topic %q has no such message: it may have been revived or removed", r.topic)
 	case errors.Is(err, redisdb.ErrWrongType):
 		return api.Refuse(fasthttp.StatusConflict, "conflict", "the Redis key %q holds something other than a stream", r.topic)
 	case errors.Is(err, redisdb.ErrNoMoreIDs), errors.Is(err, redisdb.ErrNotDeadLetter), errors.Is(err, pubsub.ErrUnsafe):
