@@ -19,9 +19,6 @@ import (
 // passFactor is how many times the work of a waiter a holder must have to be passed.
 const passFactor = 4
 
-// turnLong is after which time anybody may pass a holder. Its work was underestimated, or it waits for a disk or a shard.
-const turnLong = 5 * time.Second
-
 // gateLimits are the bounds of a gate.
 type gateLimits struct {
 	slots int
@@ -38,6 +35,9 @@ func (l gateLimits) outsideMax() int { return l.slots + l.arrivalsMax }
 
 // holdersMax is beside how many holders no waiter passes. The other slots are left to small queries.
 func (l gateLimits) holdersMax() int { return l.slots - max(l.slots/10, 1) }
+
+// turnLong is after which time anybody may pass a holder. Its work was underestimated, or it waits for a disk or a shard.
+func (l gateLimits) turnLong() time.Duration { return max(l.wait/2, time.Second) }
 
 // gate has the slots and turns of an engine. Requests use it through their ticket.
 type gate struct {
@@ -142,8 +142,11 @@ func (g *gate) turnForLocked(t *ticket) (_ turnKind, fits bool) {
 
 // peersLocked returns how many holders t may not pass.
 func (g *gate) peersLocked(t *ticket) (peers int) {
+	// On an overloaded node all holders take long. Half of the places then stay for those with less work.
+	passesLong := 2*len(g.holders) < g.holdersMax()
 	for _, holder := range g.holders {
-		if !holder.long && holder.weight/passFactor < t.weight {
+		passed := holder.weight/passFactor >= t.weight || holder.long && passesLong
+		if !passed {
 			peers++
 		}
 	}
@@ -171,9 +174,9 @@ func (g *gate) giveTurnLocked(t *ticket, turn turnKind) {
 		g.regular++
 	}
 	if t.lasting == nil {
-		t.lasting = time.AfterFunc(turnLong, func() { g.markLong(t) })
+		t.lasting = time.AfterFunc(g.turnLong(), func() { g.markLong(t) })
 	} else {
-		t.lasting.Reset(turnLong)
+		t.lasting.Reset(g.turnLong())
 	}
 }
 
@@ -183,7 +186,7 @@ func (g *gate) markLong(t *ticket) {
 	switch {
 	case t.turn == noTurn: // It has ended meanwhile.
 	case t.outside: // It waits for memory, and so would those that pass it.
-		t.lasting.Reset(turnLong)
+		t.lasting.Reset(g.turnLong())
 	default:
 		t.long = true
 	}

@@ -266,10 +266,11 @@ func TestAnybodyPassesAQueryThatTakesLong(t *testing.T) {
 			c.wide(fmt.Sprint(i), "7d")
 		}
 		c.wantBegan("stuck")
-		time.Sleep(turnLong)
+		long := c.engine.gate.turnLong()
+		time.Sleep(long)
 		c.wantBegan("0")
-		time.Sleep(4 * turnLong)
-		c.wantBegan("1") // The last slot is left to small queries.
+		time.Sleep(2 * long)
+		c.wantBegan() // The other places are left to less work.
 		c.finish(c.start("small", "5m", selects(1)))
 	})
 }
