@@ -26,6 +26,7 @@ export default defineConfig({
           groups: [
             { name: 'app', tags: ['$initial'], priority: 2 },
             { name: 'panels', test: /src\/(graph\/(figures|identity|intervals|links|union)|metrics\/query\/choices)\.ts/ },
+            { name: 'saving', test: /src\/shared\/(action|form|same)\.(ts|css)/ },
             { name: 'shading', test: /src\/graph\/(colours|reduce|shading)\.ts/, priority: 1 },
           ],
         },
