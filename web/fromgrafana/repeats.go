@@ -8,7 +8,8 @@ import (
 	"github.com/varve-db/varve/web/views"
 )
 
-// repeatedSuffix ends the name of a second menu. The web UI knows the menu by it, and offers only the values that the first menu has chosen.
+// repeatedSuffix ends the name of a second menu. The web UI knows the menu by it,
+// and offers only the values that the first menu has chosen.
 const repeatedSuffix = "_repeated"
 
 // settleRepeats shows each repeated panel once, with a menu that takes a single value.
