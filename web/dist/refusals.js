@@ -1,1 +1,1 @@
-import{Qn as e,_n as t}from"./app.js";var n=(n=0)=>t(`refused`,t=>e(`status/refused`,{},t),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Pn as e,hr as t}from"./app.js";var n=n=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
