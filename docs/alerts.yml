@@ -318,7 +318,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Queries are rejected because too many run at once
-          action: The Queries page names the expensive queries. Narrow them, or raise `query.max-concurrency`.
+          action: The page Query load names the expensive queries. Narrow them. For the reason no_turn add cores, and otherwise raise `query.max-concurrency`.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/TROUBLESHOOTING&section=requests-fail'
       - alert: VarveDeniedRequests
         expr: sum by (cluster, instance, reason) (rate(varve_server_denied_requests_total[15m])) > 1
