@@ -53,6 +53,7 @@ type gate struct {
 	outside      int
 	outsideBytes int64
 	excess       int // tickets outside beyond the bounds
+	turnEnded    time.Time
 }
 
 // turnKind is the turn that a ticket has.
@@ -71,6 +72,17 @@ func (g *gate) load() gateLoad {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return gateLoad{running: g.running, waiting: g.arrivals + g.outside}
+}
+
+// WideWithin reports whether a wide query runs, or has run within the last span.
+func (e *Engine) WideWithin(span time.Duration) bool {
+	return e.gate.turnWithin(span) || e.pushed.turnWithin(span)
+}
+
+func (g *gate) turnWithin(span time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.holders) > 0 || time.Since(g.turnEnded) < span
 }
 
 func (g *gate) admitsLocked() bool { return g.running+g.excess < g.slots }
@@ -202,6 +214,7 @@ func (g *gate) takeTurnLocked(t *ticket) {
 	}
 	at := slices.Index(g.holders, t)
 	g.holders = slices.Delete(g.holders, at, at+1)
+	g.turnEnded = time.Now()
 	t.lasting.Stop()
 	t.turn = noTurn
 	t.long = false

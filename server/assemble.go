@@ -155,7 +155,8 @@ func samplesPart(b *base, writes *writing, space *importSpace, ruler *ruling, qu
 		EarlyRoutes: writeRoutes(b, writes.handler, writes.appender.router),
 		EarlyJobs: []part.Job{
 			{Name: "scrape", Run: b.regions.sources.Job(writes.scraper.Run, nil)},
-			{Name: "pace", Run: b.runPace}, n.heapLimitJob(queries.engine), {Name: "shares", Run: b.memory.Run},
+			{Name: "pace", Run: func(ctx context.Context) error { return b.runPace(ctx, queries.engine) }},
+			n.heapLimitJob(queries.engine), {Name: "shares", Run: b.memory.Run},
 		},
 		Routes: slices.Concat(settings.routes(), viewRoutes(b, queries), []api.Route{
 			b.refusedRoute(), writableRoute(b, writes), overviewRoute(b, kept.retention, ruler, space),

@@ -20,6 +20,8 @@ import (
 type pace struct {
 	cores    int
 	keyReads func() int64 // how many keys on disk were looked up so far
+	// queryRoom returns what may gather on top for the sake of wide queries.
+	queryRoom func() uint64
 }
 
 const (
@@ -37,13 +39,23 @@ const (
 	// That of one paceEvery may gather on top, up to keyRoomMax. A node without keys needs no such room.
 	keyReadBytes = 16 << 10
 	keyRoomMax   = 64 << 20
+	// A wide query leaves its labels and tables as garbage, and each collection slows all queries that run.
+	// So a part in queryRoomShare of the memory may gather on top, until queryRoomFor after the last such query.
+	queryRoomShare = 8
+	queryRoomFor   = 10 * time.Second
 )
 
-func (b *base) runPace(ctx context.Context) error {
+func (b *base) runPace(ctx context.Context, engine *query.Engine) error {
 	if b.node.options.KeepPace {
 		return nil
 	}
-	return pace{b.node.resources.Cores, b.store.KeyReads}.run(ctx)
+	queryRoom := func() uint64 {
+		if !engine.WideWithin(queryRoomFor) {
+			return 0
+		}
+		return b.node.resources.Memory / queryRoomShare
+	}
+	return pace{b.node.resources.Cores, b.store.KeyReads, queryRoom}.run(ctx)
 }
 
 // heapLimitJob keeps the collector's limit up to date, unless the user has set it.
@@ -74,7 +86,7 @@ func (p pace) run(ctx context.Context) error {
 		figures.Read(sample)
 		newReads := p.keyReads() - reads
 		reads += newReads
-		next := p.percent(full, sample[1].Value.Uint64(), sample[2].Value.Uint64(), uint64(newReads))
+		next := p.percent(full, sample[1].Value.Uint64(), sample[2].Value.Uint64(), uint64(newReads), p.queryRoom())
 		if max(next, now)-min(next, now) > now/paceChange {
 			debug.SetGCPercent(int(next))
 			now = next
@@ -87,11 +99,11 @@ func (p pace) run(ctx context.Context) error {
 
 // percent returns the GOGC at which as much garbage gathers beside live bytes as at
 // full beside those of them in which there is something to follow.
-func (p pace) percent(full, live, followed, keyReads uint64) uint64 {
+func (p pace) percent(full, live, followed, keyReads, queryRoom uint64) uint64 {
 	if live == 0 {
 		return full
 	}
 	followed = max(min(followed, live), uint64(p.cores)*paceRoom, live/paceFloor)
-	followed += min(keyReads*keyReadBytes, keyRoomMax)
+	followed += min(keyReads*keyReadBytes, keyRoomMax) + queryRoom
 	return min(max(uint64(float64(full)*float64(followed)/float64(live)), 1), full)
 }

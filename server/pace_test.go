@@ -28,7 +28,7 @@ func TestPacePercent(t *testing.T) {
 		{"a small heap", 2, 100, 8 << 20, 1 << 20, 100},
 		{"a very large one", 2, 100, 20 << 30, 1 << 20, 10},
 	} {
-		if got := (pace{cores: c.cores}).percent(c.full, c.live, c.followed, 0); got != c.want {
+		if got := (pace{cores: c.cores}).percent(c.full, c.live, c.followed, 0, 0); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestPacePercent(t *testing.T) {
 
 func TestLookupsOfKeysGetBoundedRoom(t *testing.T) {
 	for lookups, want := range map[uint64]uint64{0: 10, 10: 10, 1024: 20, 1 << 30: 50} {
-		if got := (pace{cores: 2}).percent(100, 160<<20, 1<<20, lookups); got != want {
+		if got := (pace{cores: 2}).percent(100, 160<<20, 1<<20, lookups, 0); got != want {
 			t.Errorf("%d lookups: %d, want %d", lookups, got, want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestPace(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		var lookups atomic.Int64
-		go func() { done <- pace{1, lookups.Load}.run(ctx) }()
+		go func() { done <- pace{1, lookups.Load, func() uint64 { return 0 }}.run(ctx) }()
 		synctest.Wait()
 		// What one test leaves to the heap is much less than this.
 		samples := make([]byte, 256<<20)
@@ -82,4 +82,12 @@ func TestPace(t *testing.T) {
 			t.Errorf("afterwards: %d, want 100", got)
 		}
 	})
+}
+
+func TestWideQueriesLetMoreGarbageGather(t *testing.T) {
+	for room, want := range map[uint64]uint64{0: 10, 64 << 20: 50, 1 << 30: 100} {
+		if got := (pace{cores: 2}).percent(100, 160<<20, 1<<20, 0, room); got != want {
+			t.Errorf("GOGC is %d with a room of %d bytes, want %d", got, room, want)
+		}
+	}
 }
