@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { chooseSubjects } from '../src/overview/home/subjects'
 import { trimmed } from '../src/overview/home/trend'
 import { parse, type Selector } from '../src/promql/syntax'
+import { ApiError } from '../src/shared/api'
 
 // choose takes the number of series of each metric.
 function choose(metrics: Record<string, number>) {
@@ -25,6 +26,18 @@ test.each([
   const subjects = await choose(metrics)
   expect(subjects.map((s) => s.title).join(', ')).toBe(titles)
   for (const expr of subjects.flatMap((s) => Object.values(s.lines ?? {}))) expect(parse(expr)).toMatchObject({ kind: 'aggregation', grouping: undefined })
+})
+
+test('a metric named like a word of PromQL is quoted, and a refusal costs no other graph', async () => {
+  const asked: string[] = []
+  const count = async (selector: string) => {
+    asked.push(selector)
+    if (selector.startsWith('huge')) throw new ApiError('too many series', 'execution', 422)
+    return Number(/^(\{"inf"|queue)/.test(selector))
+  }
+  const subjects = await chooseSubjects({ names: async (selector) => (selector ? [] : ['huge', 'inf', 'queue']), count })
+  expect(subjects.map((s) => s.title).sort()).toEqual(['huge', 'inf', 'queue'])
+  expect(asked).toContain('{"inf", __ignore_usage__=""}')
 })
 
 test('only few series are read with the costly start timestamps', async () => {

@@ -13,7 +13,7 @@ import { useUTC } from '../shared/store'
 import { parseDuration, toSecond } from '../shared/time'
 import { parseVariables, type Variable } from '../shared/view'
 import { cover, stackHeight, type Use } from './coverage'
-import { describe, secondsOfData } from './measured'
+import { describe, extentOfData, type Extent } from './measured'
 import { draftOf, obstacle, ruleOf, type Draft } from './draft'
 import { RuleEdit } from './edit'
 import { replacesBuiltIn, seriesLabels } from '../shared/rules'
@@ -105,7 +105,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   const tried = useLookup(key, async (signal) => {
     await typingPause()
     const { data, warnings } = await replay(first.group, { ...original, expr: rule.expr, for: rule.for }, period, signal)
-    return { data: { key, firings: data, seconds: await secondsOfData(rule.expr, period, signal, dialect) }, warnings }
+    return { data: { key, firings: data, extent: await extentOfData(rule.expr, period, signal, dialect) }, warnings }
   })
   // The count for an earlier threshold must not stand beside a new one.
   const firings = tried.data?.key === key ? tried.data?.firings : undefined
@@ -149,7 +149,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
         </label>
       </div>
       <p aria-live="polite" class={missing && draft.threshold ? 'warning' : undefined}>
-        {firings ? <b>{verdict(firings.length, tried.data!.seconds, history)}</b> : missing || (!failure && 'Trying the alert on history…')}
+        {firings ? <b>{verdict(firings.length, tried.data!.extent, history)}</b> : missing || (!failure && 'Trying the alert on history…')}
       </p>
       <Problem error={failure} />
       <Warnings all={firings && tried.warnings} />
@@ -168,11 +168,13 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
   )
 }
 
-function verdict(firings: number, secondsWithData: number, history: string): string {
+function verdict(firings: number, { span, filled }: Extent, history: string): string {
   const asked = `the last ${histories[history]}`
   const fired = firings === 0 ? 'Would not have fired' : `Would have fired ${['once', 'twice'][firings - 1] ?? counted(firings, 'time')}`
-  if (secondsWithData * 1000 > 0.98 * parseDuration(history)!) return `${fired} in ${asked}`
-  return `${fired}, but there is ${secondsWithData > 0 ? `only ${lasting(secondsWithData)} of` : 'no'} data in ${asked}`
+  const whole = 0.98 * parseDuration(history)! / 1000
+  if (filled > whole) return `${fired} in ${asked}`
+  if (filled < 0.98 * span) return `${fired}, but the data of ${asked} has gaps${span > whole ? '' : `, and spans only ${lasting(span)}`}`
+  return `${fired}, but there is ${filled > 0 ? `only ${lasting(filled)} of` : 'no'} data in ${asked}`
 }
 
 const choice = ({ label, values = [] }: Variable) => `the ${label} ${values.map((value) => value || '""').join(', ')}`

@@ -21,8 +21,11 @@ export async function describe(measured: string, signal: AbortSignal, dialect: D
   return { measured, unit: units.values, examples }
 }
 
-// secondsOfData says how much of a period has samples: of the metric that a threshold is about, or else of any in the rule.
-export async function secondsOfData(expr: string, { from, to }: Period, signal: AbortSignal, dialect: Dialect): Promise<number> {
+// Extent is in seconds. span reaches from the first sample to the last, and filled leaves the gaps out.
+export interface Extent { span: number; filled: number }
+
+// extentOfData says how much of a period has samples: of the metric that a threshold is about, or else of any in the rule.
+export async function extentOfData(expr: string, { from, to }: Period, signal: AbortSignal, dialect: Dialect): Promise<Extent> {
   const { measured, threshold } = condition(expr)
   const tree = parse(measured)
   const inputs = (tree ? selectors(tree) : []).slice(0, threshold && !/\bor\b/i.test(measured) ? 1 : undefined)
@@ -32,5 +35,6 @@ export async function secondsOfData(expr: string, { from, to }: Period, signal: 
   const points = series(data)[0]?.values ?? []
   // A step is too coarse for the first minutes of a series.
   const begin = points.length > 0 ? (points[0][0] - step) * 1000 : from
-  return step > 1 && to - begin < (to - from) / 10 ? secondsOfData(expr, { from: begin, to }, signal, dialect) : points.length * step
+  if (step > 1 && to - begin < (to - from) / 10) return extentOfData(expr, { from: begin, to }, signal, dialect)
+  return { span: points.length > 0 ? Math.round(points.at(-1)![0] - points[0][0]) + step : 0, filled: points.length * step }
 }

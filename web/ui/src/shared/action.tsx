@@ -108,6 +108,13 @@ export function Ask({ title, question, verb, danger, children, review, act, anyw
     dialog.current!.querySelector<HTMLElement>(':is(input, textarea, select):enabled, .retreat')?.focus()
   }, [confirming, saving])
   const close = () => dialog.current?.close()
+  const cancel = () => form.mayClose() && close()
+  // A browser closes a dialog at the third Escape in a row, even if the event cancel is prevented.
+  const onKeyDown = (e: KeyboardEvent) => {
+    if (e.key !== 'Escape' || e.isComposing) return
+    e.preventDefault()
+    cancel()
+  }
   const finish = () => {
     past.done = true
     addEventListener('click', dropSecondClick, { capture: true, once: true })
@@ -124,19 +131,18 @@ export function Ask({ title, question, verb, danger, children, review, act, anyw
   }
   return (
     <dialog ref={dialog} class="action" aria-labelledby={id} onClose={() => onClose(past.done)}
-      onCancel={(e) => form.mayClose() || e.preventDefault()}>
+      onKeyDown={onKeyDown} onCancel={(e) => form.mayClose() || e.preventDefault()}>
       <form onSubmit={submit} onInput={onInput}>
         <h2 id={id}>{visible(title)}</h2>
         {children && <fieldset disabled={reviewing || saving}>{children}</fieldset>}
         {confirming && <p class="question" role="alert">{visible(question)}</p>}
         <Problem error={error} />
-        {changed && <p class="note">Cancel to see what is stored.</p>}
+        {changed && <p class="note"><a href={location.href} target="_blank">See what is stored</a> in a new tab.</p>}
         {error && isUnanswered(error) && <p class="note">The request may have taken effect.</p>}
         {saving && <p class="note" role="status"><span class="spinner" /> The request is sent. Closing this does not take it back.</p>}
         <div class="toolbar" key={String(confirming)}>
-          {reviewing && !saving
-            ? <button type="button" class="retreat" onClick={() => setConfirming(false)}>Back</button>
-            : <button type="button" class="retreat" onClick={() => form.mayClose() && close()}>{saving ? 'Close' : 'Cancel'}</button>}
+          {reviewing && !saving && <button type="button" class="retreat" onClick={() => setConfirming(false)}>Back</button>}
+          {(!reviewing || saving || changed) && <button type="button" class="retreat" onClick={cancel}>{saving ? 'Close' : 'Cancel'}</button>}
           <button type="submit" class={danger && confirming ? 'danger' : 'primary'} disabled={saving} onClick={dropSecondClick}>
             {!confirming ? 'Continue' : forced ? `${verb.split(' ')[0]} anyway` : verb}
           </button>

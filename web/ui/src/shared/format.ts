@@ -150,11 +150,14 @@ export function beginning(text: string, max: number): string {
   return text.slice(0, cut) + '…'
 }
 
+// PromQL never reads these words as the name of a metric, unless they are quoted.
+const reserved = /^(inf|nan|bool|on|ignoring|group_left|group_right|atan2)$/i
+
 // seriesName writes a label set in PromQL's notation.
 export function seriesName(labels: Record<string, string>): string {
   const { __name__: name = '', ...rest } = labels
   const pairs = Object.entries(rest).map(([k, v]) => labelPair(k, v))
-  if (name !== '' && !/^[a-zA-Z_:][a-zA-Z0-9_:]*$/.test(name)) return `{${[quoted(name), ...pairs].join(', ')}}`
+  if (name !== '' && (!/^[a-zA-Z_:][a-zA-Z0-9_:]*$/.test(name) || reserved.test(name))) return `{${[quoted(name), ...pairs].join(', ')}}`
   return pairs.length > 0 || name === '' ? `${name}{${pairs.join(', ')}}` : name
 }
 

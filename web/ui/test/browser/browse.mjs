@@ -58,7 +58,7 @@ async function onDisk(s, page, look, at) {
   await ask(at, 'PUT', 'v1/config/app%2F..%2F100%25%FF?ttl=2h', 'theirs', { 'Content-Type': 'text/csv' })
   page.tolerant = true
   await confirm('Replace')
-  await sees('nothing was written')
+  await sees('Somebody has changed the key')
   await look.check('key-conflict')
   await click('Cancel')
   await sees('theirs')

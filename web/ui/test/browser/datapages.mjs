@@ -71,7 +71,11 @@ async function conflictOfAKey(s) {
   await button(page, 'Edit').click()
   await page.getByRole('dialog').getByLabel('Value').fill('mine')
   await ask(s, 'PUT', 'kv/v1/config/motto', 'theirs')
-  for (const name of ['Continue', 'Replace', 'Replace anyway']) await button(page, name).click()
+  for (const name of ['Continue', 'Replace']) await button(page, name).click()
+  const opened = page.context().waitForEvent('page')
+  await page.getByRole('link', { name: 'See what is stored' }).click()
+  await (await opened).getByText('theirs').waitFor()
+  await button(page, 'Replace anyway').click()
   await eventually(() => ask(s, 'GET', 'kv/v1/config/motto'), 'mine', 'the value')
 }
 

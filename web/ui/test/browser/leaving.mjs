@@ -98,4 +98,20 @@ async function zoom(s) {
   same(await page.getByLabel('Title').inputValue(), 'typed')
 }
 
-export const leaving = (s) => withThings(s, [listed, target, ...forms.map(leave), zoom])
+// A browser lets a page prevent the closing of a dialog only twice in a row.
+async function escapeAgain(s) {
+  const page = await s.open()
+  let questions = 0
+  page.on('dialog', (dialog) => dialog.dismiss().then(() => questions++))
+  await s.go(page, '#/topics')
+  await button(page, 'New topic').click()
+  const name = page.getByRole('textbox', { name: 'Name', exact: true })
+  await name.fill('typed')
+  for (let n = 1; n <= 4; n++) {
+    await page.keyboard.press('Escape')
+    await eventually(() => questions, n, 'the questions')
+  }
+  same(await name.inputValue(), 'typed')
+}
+
+export const leaving = (s) => withThings(s, [listed, target, ...forms.map(leave), zoom, escapeAgain])

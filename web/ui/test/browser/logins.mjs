@@ -125,7 +125,7 @@ async function deleteAnyway(s, { at, send, signIn }) {
     await button(page, 'Delete').click()
     await send('PUT', path, bodies[1])
     await button(page, 'Delete permanently').click()
-    await page.getByText('changed since it was read').waitFor()
+    await page.getByText(/Somebody has changed the (key|document) in the meantime/).waitFor()
     await send('PUT', path, bodies[2])
     await button(page, 'Delete anyway').click()
     await page.getByRole('dialog').waitFor({ state: 'detached' })

@@ -2,7 +2,7 @@
 import { deepStrictEqual as same, match, ok } from 'node:assert/strict'
 import { board, button, call, field, grafanaFile, link, sees, storeView, viewPath, withThings } from './forms.mjs'
 import { eachLook, press } from './looks.mjs'
-import { eventually } from './server.mjs'
+import { eventually, importMetrics } from './server.mjs'
 
 const stored = async (s, name) => (await call(s, 'GET', viewPath(name))).data
 const titles = async (s, name) => (await stored(s, name)).panels.map((p) => p.title).join(' ')
@@ -132,6 +132,9 @@ async function copies(s) {
   same(await titles(s, 'Copies'), 'A Bob B C')
   await button(cat, 'Save mine anyway').click()
   await shows(cat, 'A Cat B C')
+  await fromMenu(cat, 'Cat', 'Edit')
+  await field(cat, 'Title').waitFor()
+  same(await cat.getByText('is saved.').count(), 0, 'an earlier save is reported beside the form')
 }
 
 const renamed = (s) => eachLook(s, async (page, look) => {
@@ -248,6 +251,11 @@ async function repeats(s) {
   await shows(page, 'Of c Sum')
 }
 
+async function hourlyGauge(s) {
+  await importMetrics(s, Array.from({ length: 24 }, (_, i) => `hourly 1 ${Math.floor(Date.now() / 1000) - 3600 * (24 - i)}`))
+  await sees(await open(s, '#/rules?expr=hourly>20'), /has gaps, and spans only 23 h/)
+}
+
 async function saveAlert(page, fields, name = 'Save alert') {
   for (const [label, text] of Object.entries(fields)) await field(page, label).fill(text)
   await sees(page, /^Would (not )?have fired/)
@@ -338,5 +346,5 @@ async function list(s) {
 }
 
 export const saving = (s) => withThings(s, [
-  lostPanel, lostDashboard, slowPanel, copies, renamed, mistakes, olderLeader, bounds, overwritten, repeats, twoAlerts, builtIn, manyDashboards, list,
+  lostPanel, lostDashboard, slowPanel, copies, renamed, mistakes, olderLeader, bounds, overwritten, repeats, hourlyGauge, twoAlerts, builtIn, manyDashboards, list,
 ])

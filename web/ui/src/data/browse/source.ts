@@ -1,6 +1,7 @@
 // The routes /kv/browse and /kv/etcd. A key or a prefix is text with the escapes of bytes.ts.
 
 import { ApiError, type Reply } from '../../shared/api'
+import { Conflict, hasStatus } from '../../shared/form'
 import { count, counted, formatNumber } from '../../shared/format'
 import { formatRoute } from '../../shared/route'
 import { askKV } from './ask'
@@ -76,5 +77,8 @@ export const listSpaces = (signal: AbortSignal) => load<{ spaces: { name: string
 export const measure = (space: string, signal: AbortSignal) => load<{ size: Size }>(`${path(space)}?size=true`, signal)
 
 export async function editKey(space: string, key: string, edit: Edit) {
-  await askKV(keyPath(space, key), { method: 'POST', body: JSON.stringify(edit), headers: { 'Content-Type': 'application/json' } })
+  await askKV(keyPath(space, key), { method: 'POST', body: JSON.stringify(edit), headers: { 'Content-Type': 'application/json' } }).catch((e: Error) => {
+    if (!hasStatus(e, 412)) throw e
+    throw new Conflict(e.message.includes('exists already') ? 'It exists already.' : 'Somebody has changed the key in the meantime.')
+  })
 }

@@ -4,6 +4,7 @@ import { applicationsViewLink, hostsViewLink, servicesViewLink } from '../../gra
 import { describe, find, type Metric } from '../../metrics/explore/catalog'
 import { servedMatchers } from '../../shared/applications'
 import { seriesName, type Unit } from '../../shared/format'
+import { isRefusal } from '../../shared/load'
 import { encodeQuery, formatRoute, newPanel } from '../../shared/route'
 import { collectorExpressions, loadMetric } from '../views/collector'
 import { errors, perSecond, requests, served, sourcesAmong, sumBy } from '../views/requests'
@@ -101,9 +102,11 @@ const bookkeeping = /^(up$|ALERTS|builtin:|(varve|alertmanager|prometheus|promht
 async function ofOtherMetrics(has: Inventory, wanted: number): Promise<Subject[]> {
   const names = new Set((await has.names()).filter((name) => !bookkeeping.test(name)))
   const metrics = find([...names].map((name) => describe(name, {}, names)), '').slice(0, wanted)
+  // A metric whose query is refused still gets its graph, which tells why.
+  const refused = (error: Error) => (isRefusal(error) ? 1 : Promise.reject(error))
   return Promise.all(metrics.map(async (metric) => ({
     title: metric.name, metric, unit: 'short', link: formatRoute('explore', new URLSearchParams({ metric: metric.name })),
-    series: await has.count(seriesName({ __name__: metric.name, __ignore_usage__: '' })),
+    series: await has.count(seriesName({ __name__: metric.name, __ignore_usage__: '' })).catch(refused),
   })))
 }
 

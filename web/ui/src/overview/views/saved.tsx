@@ -122,6 +122,8 @@ export function Saved({ name, route }: { name: string; route: Route }) {
   })
   // The notice reports the last undo or the last change, whichever is newer.
   const report = undone && undone.at >= (lastChange?.at ?? 0) ? undone : lastChange
+  // Beside the form of a stored thing, it would read as the result of that form. After "Save and add another" it is the only sign.
+  const told = edit === null || edit === 'new' ? report : undefined
   const mayChange = access && !refusal && edit === null
   const tools = mayChange && (
     <>
@@ -135,7 +137,7 @@ export function Saved({ name, route }: { name: string; route: Route }) {
       {hasStatus(error, 404) && <Warnings all={['Somebody has deleted or renamed this dashboard. This is its last version.']} />}
       <Board title={visible(name)} own={own} route={route} tools={tools} editor={edit === null ? undefined : editor} returnTo={returnTo}
         menuFor={mayChange ? menuFor : undefined} arrangeable={mayChange && view.panels.length > 1 ? { view, old, onSaved: show } : undefined} />
-      <Notice change={report} error={saving.error} onUndo={mayChange && !old && report === lastChange ? undoLast : undefined} onDismiss={saving.dismiss} />
+      <Notice change={told} error={saving.error} onUndo={mayChange && !old && report === lastChange ? undoLast : undefined} onDismiss={saving.dismiss} />
     </>
   )
 }
