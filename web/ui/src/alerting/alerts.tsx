@@ -1,6 +1,6 @@
 // The Alerts page: what fires, since when, why, and a way to silence it.
 
-import { useMemo, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { useAccess } from '../shared/access'
 import { analysis } from '../graph/answers'
 import { get, type Labels } from '../shared/api'
@@ -22,13 +22,14 @@ import { allAlerts, countAlerts, loadAlerting } from './load'
 import { Retire, silentHostOf, useSilentHosts } from './retire'
 import { fails, listAlerts, roughly, sentLabels, seriesLabels, type Alert, type Listed, type Rule } from '../shared/rules'
 import { AdjustLink, LabelList, Moment, NoRules, queryLink, refreshMs, RuleErrors, RuleExpression, SourceErrors, useFilter, useFirst } from './shared'
-import { SilenceForm, Silences, type Silencing } from './silences'
+import { SilenceForm, Silences, type Silencing, type Unsent } from './silences'
 
 interface Context extends Silencing {
   managers?: Alertmanagers; mayWrite: boolean
   delivered: Map<string, Deliveries['alerts'][number]> // by fingerprint
   ruleNames?: Set<string> // absent if some rules did not load, or their shard is away
   external: Deliveries['alertmanagers']
+  keep(unsent: Unsent): void // takes over the open form of a row that goes
 }
 
 const inactiveShownMax = 4
@@ -60,7 +61,9 @@ export function AlertsPage({ route }: { route: Route }) {
   const foldable = state === '' && search === '' && inactive > inactiveShownMax
   const [shown, more] = useFirst(foldable && !unfolded ? listed.filter((l) => !isInactive(l)) : listed, 40, 'rules')
   const ruleNames = warnings?.length || data?.sourceErrors?.length ? undefined : new Set(rules.map((r) => r.name))
-  const context: Context = { alerts, managers, mayWrite, delivered, ruleNames, external: worstOfEach(deliveries?.alertmanagers ?? []), onChanged: again }
+  const [kept, setKept] = useState<(Unsent & { key: number })[]>([])
+  const keep = (unsent: Unsent) => setKept((all) => [...all, { ...unsent, key: (all.at(-1)?.key ?? 0) + 1 }])
+  const context: Context = { alerts, managers, mayWrite, delivered, ruleNames, external: worstOfEach(deliveries?.alertmanagers ?? []), keep, onChanged: again }
   if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
   const { firing, pending, silenced, inhibited } = countAlerts(data.groups)
   const facts = {
@@ -89,8 +92,14 @@ export function AlertsPage({ route }: { route: Route }) {
       <Facts rows={Object.entries(facts).map(([name, n]) => [name, count(n)])} />
       {(some || managers?.embedded) && fields}
       {draft !== null && managers?.embedded && mayWrite && (
-        <div class="card"><SilenceForm key={draft} from={draft} alerts={alerts} onChanged={again} onClose={() => { setDraft(null); opener.current?.focus() }} /></div>
+        <div class="card"><SilenceForm key={draft} first={{ from: draft, attempts: [] }} alerts={alerts} onChanged={again} onClose={() => { setDraft(null); opener.current?.focus() }} /></div>
       )}
+      {kept.map((unsent) => (
+        <div class="card" key={unsent.key}>
+          <p class="note">The alert of this silence has left the list.</p>
+          <SilenceForm first={unsent} alerts={alerts} onChanged={again} onClose={() => setKept((all) => all.filter((other) => other !== unsent))} />
+        </div>
+      ))}
       {!some && <NoRules kind="alerting rules" />}
       {rules.length > 0 && access?.wholeNode && managers && !managers.embedded && managers.outside.length === 0 && (
         <p class="warning">Nobody is notified: this server has no Alertmanager. Set --alertmanager.config.file, or name one under alerting in the configuration.</p>
@@ -155,6 +164,18 @@ function whence(leftOver: boolean, named?: boolean): string {
 function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Alert; rule: Rule; unit: Unit; queries?: string[]; silent: Labels[]; context: Context }) {
   const [silencing, setSilencing] = useState(false)
   const opener = useRef<HTMLButtonElement>(null)
+  // The row goes when its alert resolves, or a filter hides it.
+  const unsent = useRef<Unsent | undefined>(undefined)
+  useLayoutEffect(() => () => unsent.current && context.keep(unsent.current), [])
+  const open = () => {
+    unsent.current ??= { from: sentLabels(alert), attempts: [] }
+    setSilencing(true)
+  }
+  const close = () => {
+    unsent.current = undefined
+    setSilencing(false)
+    opener.current?.focus()
+  }
   const { managers } = context
   const { alertname: _, ...labels } = alert.labels
   const age = Date.now() - Date.parse(alert.activeAt)
@@ -189,11 +210,11 @@ function AlertRow({ alert, rule, unit, queries, silent, context }: { alert: Aler
         {queries && <a class="button" href={alertChangedLink(queries[0], alert.activeAt, Date.now(), labels, rule.dialect)}>What changed?</a>}
         {queries && <a class="button" href={queryLink(queries, `now-${hoursToShow([alert], Date.now())}h`, 'now', rule.dialect)}>Open in Query</a>}
         {isLink(alert.source ?? '') && <a class="button" href={alert.source} title={visible(alert.source!)} target="_blank" rel="noopener noreferrer">Source</a>}
-        {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} disabled={old} aria-expanded={silencing} onClick={() => setSilencing(true)}>Silence</button>}
+        {managers?.embedded && context.mayWrite && !dropped && <button type="button" ref={opener} disabled={old} aria-expanded={silencing} onClick={open}>Silence</button>}
         {managers?.outside[0] && !dropped && !rule.received && <a class="button" href={silenceLink(managers.outside[0], sent)} target="_blank" rel="noopener noreferrer">Silence in Alertmanager</a>}
         <Retire host={silentHostOf(alert.labels, silent)} />
       </div>
-      {silencing && <SilenceForm from={sent} alerts={context.alerts} onChanged={context.onChanged} onClose={() => { setSilencing(false); opener.current?.focus() }} />}
+      {unsent.current && <SilenceForm first={unsent.current} alerts={context.alerts} onChanged={context.onChanged} onClose={close} />}
     </div>
   )
 }

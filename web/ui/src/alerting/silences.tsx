@@ -40,18 +40,30 @@ function endObstacle(from: number, ms: number): string {
   return from + ms > Date.now() + aheadMax ? 'A silence must end within 100 years.' : ''
 }
 
+interface Typed { matchers: string; start: string; duration: string; comment: string }
+
+// Unsent is kept up to date by its form, so that another form can go on with it.
+export interface Unsent { from: Labels | string; attempts: Attempt[]; typed?: Typed; omitted?: string[] }
+
 // SilenceForm offers the labels of an alert, or else a field that begins with a text.
-export function SilenceForm({ from, alerts, onChanged, onClose }: Silencing & { from: Labels | string; onClose(): void }) {
+export function SilenceForm({ first, alerts, onChanged, onClose }: Silencing & { first: Unsent; onClose(): void }) {
+  const unsent = useRef(first).current
+  const { from, attempts } = unsent
+  const resumed = useRef(unsent.typed !== undefined).current
   const user = useAccess().data?.user ?? ''
   const [utc] = useUTC()
   const [author, setAuthor] = useStored('author', '')
-  const [omitted, setOmitted] = useState<string[]>([])
-  const [typed, setTyped] = useState({ matchers: typeof from === 'string' ? from : '', start: 'now', duration: '2h', comment: '' })
-  const form = useForm([typed, omitted])
+  const [omitted, setOmitted] = useState(unsent.omitted ?? [])
+  const untouched = { matchers: typeof from === 'string' ? from : '', start: 'now', duration: '2h', comment: '' }
+  const [typed, setTyped] = useState(unsent.typed ?? untouched)
+  Object.assign(unsent, { typed, omitted })
+  const form = useForm([typed, omitted], { untouched: [untouched, []] })
   const { cancel, onKeyDown } = closing(form, onClose)
-  const attempts = useRef<Attempt[]>([]).current
   const element = useRef<HTMLFormElement>(null)
-  useEffect(() => element.current?.querySelector<HTMLElement>('input:not([type])')?.focus(), [])
+  useEffect(() => {
+    // A form that has moved must not take the focus from the search that has moved it.
+    if (!resumed || document.activeElement === document.body) element.current?.querySelector<HTMLElement>('input:not([type])')?.focus()
+  }, [])
   const field = (name: keyof typeof typed) => ({
     value: typed[name], onInput: (e: { currentTarget: HTMLInputElement }) => setTyped({ ...typed, [name]: e.currentTarget.value }),
   })

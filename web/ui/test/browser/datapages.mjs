@@ -77,6 +77,13 @@ async function conflictOfAKey(s) {
   await (await opened).getByText('theirs').waitFor()
   await button(page, 'Replace anyway').click()
   await eventually(() => ask(s, 'GET', 'kv/v1/config/motto'), 'mine', 'the value')
+
+  await page.getByRole('dialog').waitFor({ state: 'detached' })
+  await button(page, 'Edit').click()
+  await page.getByRole('dialog').getByLabel('Value').fill('again')
+  await ask(s, 'DELETE', 'kv/v1/config/motto')
+  for (const name of ['Continue', 'Replace']) await button(page, name).click()
+  await page.getByText('Somebody has deleted the key.').waitFor()
 }
 
 async function queryAndPipeline(s) {
@@ -138,6 +145,16 @@ async function deletedAlert(s) {
   await ask(s, 'DELETE', 'config/v1/rules/own')
   await s.go(page, '#/alerts')
   await page.getByRole('region', { name: 'Gone' }).getByText('Deleted, resolves shortly').waitFor()
+
+  // The form of a silence outlives its row.
+  await button(page.getByRole('region', { name: 'Gone' }), 'Silence').click()
+  await page.getByLabel('Reason').fill('typed')
+  await page.getByLabel('Search alerts').pressSequentially('zzz', { delay: 200 })
+  await page.getByText('The alert of this silence has left the list.').waitFor()
+  s.check(await page.getByLabel('Reason').inputValue() === 'typed', 'a search changes the form of a silence')
+  await button(page, 'Cancel').click()
+  await page.getByLabel('Reason').waitFor({ state: 'detached' })
+  await page.getByLabel('Search alerts').fill('')
 
   await page.getByLabel('How far back').selectOption('3d')
   await page.getByLabel('Which alerts').selectOption('Gone')

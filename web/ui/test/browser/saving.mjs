@@ -329,6 +329,11 @@ async function manyDashboards(s) {
   await field(page, 'Search dashboards').fill('team 999')
   await link(page, 'Team 999').waitFor()
   ok(await page.locator('.views li').count() === 2, 'the search finds other dashboards than 999 and 1999')
+  await link(page, 'Home').click()
+  await field(page, 'Search dashboards').waitFor({ state: 'detached' })
+  await page.goBack()
+  await link(page, 'Team 999').waitFor()
+  same(await field(page, 'Search dashboards').inputValue(), 'team 999')
 }
 
 async function list(s) {

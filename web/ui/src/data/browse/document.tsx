@@ -103,7 +103,8 @@ function ChangeDocument({ view, deletes, stored, onClose }: { view: Finding; del
       // An attempt whose response was lost has changed the document too.
       const { data: now } = await load(view, AbortSignal.timeout(30_000))
       const done = body === undefined ? !now : now && shownText(now) === visible(indented(body))
-      if (!done) throw new Conflict('Somebody has changed the document in the meantime.')
+      if (done) return
+      throw new Conflict(now ? 'Somebody has changed the document in the meantime.' : 'Somebody has deleted the document. Replacing it anyway creates it again.')
     })
   }
   const force = (method: string, body?: string) => () => askKV(documentPath(view), { method, body })

@@ -24,7 +24,10 @@ export async function storeEdit(view: View, edit: Edit, repeated: boolean, shown
     await editKey(view.space!, view.key!, edit)
   } catch (e) {
     const mayBeMine = hasStatus(e, 412) || (repeated && hasStatus(e, 409))
-    if (!mayBeMine || (edit.op === 'create' && !repeated) || !holds(await current(view), edit)) throw e
+    if (!mayBeMine || (edit.op === 'create' && !repeated)) throw e
+    const now = await current(view)
+    if (!now && edit.op !== 'create') throw new Conflict(`Somebody has deleted the key.${edit.op === 'set' ? ' Replacing it anyway creates it again, without an expiry.' : ''}`)
+    if (!holds(now, edit)) throw e
   }
 }
 

@@ -12,6 +12,7 @@ import { useSaves } from '../../shared/form'
 import { count, counted, visible } from '../../shared/format'
 import { mayCloseForms } from '../../shared/leaving'
 import { useData } from '../../shared/load'
+import { useParameter } from '../../shared/parameter'
 import { Card, Problem } from '../../shared/parts'
 import { useUTC } from '../../shared/store'
 import { toSecond } from '../../shared/time'
@@ -28,7 +29,7 @@ export function ViewList() {
   const applications = useHasApplications()
   const kubernetes = useHasKubernetes()
   useTabTitle('Dashboards')
-  const [search, setSearch] = useState('')
+  const [search, setSearch] = useParameter('search')
   const [done, setDone] = useState('')
   const [rows, setRows] = useState(firstRows)
   const status = useRef<HTMLDivElement>(null)
@@ -53,7 +54,7 @@ export function ViewList() {
     { name: 'Applications', link: applicationsViewLink, note: 'requests, errors and durations from OpenTelemetry', absent: !applications },
     { name: 'Kubernetes', link: kubernetesViewLink, note: 'what is broken, and each namespace, workload, pod and node', absent: !kubernetes },
   ].filter((v) => !v.absent && hasWords(`${v.name} ${v.note}`, search))
-  const find = <input type="search" aria-label="Search dashboards" placeholder="words of the name" onInput={(e) => setSearch(e.currentTarget.value)} />
+  const find = <input type="search" aria-label="Search dashboards" placeholder="words of the name" value={search} onInput={(e) => setSearch(e.currentTarget.value)} />
   const changes = useChanges()
   // A deletion is offered while its name is free, and a new name until the dashboard changes again.
   const undoable = changes.filter(({ before, after }, i) => {
