@@ -329,7 +329,7 @@ async function manyDashboards(s) {
   await field(page, 'Search dashboards').fill('team 999')
   await link(page, 'Team 999').waitFor()
   ok(await page.locator('.views li').count() === 2, 'the search finds other dashboards than 999 and 1999')
-  await link(page, 'Home').click()
+  await page.evaluate(() => { location.hash = '#/status' })
   await field(page, 'Search dashboards').waitFor({ state: 'detached' })
   await page.goBack()
   await link(page, 'Team 999').waitFor()
