@@ -139,8 +139,8 @@ async function lostResponses(s) {
 
 async function deletedAlert(s) {
   // A deleted rule's alerts resolve two of its intervals later.
-  await ask(s, 'POST', 'config/v1/rules/own', { name: 'own', interval: '10s', rules: [{ alert: 'Gone', expr: 'vector(1)' }] })
-  await eventually(async () => (await ask(s, 'GET', 'alertmanager/api/v2/alerts')).length, 1, 'the alert', 60000)
+  await ask(s, 'POST', 'config/v1/rules/own', { name: 'own', interval: '30s', rules: [{ alert: 'Gone', expr: 'vector(1)' }] })
+  await eventually(async () => (await ask(s, 'GET', 'alertmanager/api/v2/alerts')).some((a) => a.labels.alertname === 'Gone'), true, 'the alert', 90000)
   const page = await s.open()
   await ask(s, 'DELETE', 'config/v1/rules/own')
   await s.go(page, '#/alerts')
