@@ -1,1 +1,1 @@
-import{Pn as e,hr as t}from"./app.js";var n=n=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{Fn as e,gr as t}from"./app.js";var n=n=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
