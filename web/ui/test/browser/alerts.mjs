@@ -126,7 +126,7 @@ async function nobodyNotified(s) {
 
 export async function alerts(s) {
   const setup = (more, ...flags) => ({
-    flags: (base) => ['--config.file=prometheus.yml', `--web.external-url=${base}`, ...flags],
+    flags: (base) => ['--config.file=prometheus.yml', '--rules.own-alerts=false', `--web.external-url=${base}`, ...flags],
     files: { 'prometheus.yml': config + more, 'rules.yml': rules, 'alertmanager.yml': 'route: {receiver: none}\nreceivers: [{name: none}]\n' },
   })
   await withServer(s, setup('', '--alertmanager.config.file=alertmanager.yml'), [fill, listing, silencing, rulesPage, manyRules])
