@@ -96,7 +96,8 @@ func TestNoLeaderMatchesItsRuleAndClaimsNoLostMajority(t *testing.T) {
 		t.Errorf("the labels are %s", got)
 	}
 	// The expression keeps only the label cluster, which a server's own series lack.
-	for _, want := range []string{"expr: max by (cluster) (", "labels: {severity: critical}\n", a.Annotations.Get("action"), a.Annotations.Get("runbook_url")} {
+	const expr = "expr: |-\n          max by (cluster) ("
+	for _, want := range []string{expr, "labels: {severity: critical}\n", a.Annotations.Get("action"), a.Annotations.Get("runbook_url")} {
 		if !strings.Contains(rule, want) {
 			t.Errorf("the rule lacks %q:\n%s", want, rule)
 		}
