@@ -20,7 +20,8 @@ func replicaExport(began time.Time, k int) string {
 func TestReplicasOfAServiceAreReportedOverShards(t *testing.T) {
 	withFleet(t, layout{shards: []int{1, 1}, reference: true}, func(f *fleet) {
 		f.share(false)
-		began, team := time.Now().Add(-11*time.Minute), []string{"X-Scope-OrgID", "a"}
+		// The seventh export shows two writers. Its finding lasts ten minutes, of which half a minute is left.
+		began, team := time.Now().Add(-10*time.Minute-30*time.Second), []string{"X-Scope-OrgID", "a"}
 		for k := range 12 {
 			for _, i := range []int{1, reference} {
 				f.demand(i, http.MethodPost, "/v1/metrics", replicaExport(began, k), append(team, "Content-Type", "application/json")...)
