@@ -166,6 +166,7 @@ func (k *soak) freezeMajority() {
 	order := k.dice.Perm(3)
 	k.freeze(k.outlastPage, shard.nodes[order[0]], shard.nodes[order[1]])
 	k.awaitReplicas(shard)
+	k.expect(shardAlert+" ends", lateMax, k.pager.find(shardAlert, false))
 }
 
 func (k *soak) killFirstShard() {

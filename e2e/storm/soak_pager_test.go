@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -53,6 +54,11 @@ type page struct {
 func (p *page) name() string { return p.labels["alertname"] }
 
 func (p *page) String() string { return fmt.Sprint(p.labels, " from ", clock(p.fired)) }
+
+// repeats reports whether a page begins again so soon that no new fault can be its cause.
+func (p *page) repeats(earlier *page) bool {
+	return maps.Equal(p.labels, earlier.labels) && p.fired.Sub(earlier.resolved) < 30*time.Second
+}
 
 // cause is a time in which some alerts are true.
 type cause struct {
@@ -147,13 +153,18 @@ func (p *pager) find(name string, firing bool) func() error {
 	}
 }
 
+// mayLast reports whether a page is true beyond any fault. Three kills of one node page for up to 25 minutes.
+func (p *pager) mayLast(one *page) bool {
+	return one.name() == "Canary" || one.name() == "VarveCrashLoop" && p.s.crashLoop.Load()
+}
+
 // awaitQuiet waits until all of Varve's own alerts have ended.
 func (p *pager) awaitQuiet() {
 	p.s.expect("all pages end", heldMax, func() error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for _, one := range p.pages {
-			if one.resolved.IsZero() && one.name() != "Canary" {
+			if one.resolved.IsZero() && !p.mayLast(one) {
 				return fmt.Errorf("%v lasts", one)
 			}
 		}
@@ -166,10 +177,12 @@ func (p *pager) judge() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counts := map[string]int{}
-	for _, one := range p.pages {
+	for i, one := range p.pages {
 		counts[one.name()]++
 		switch {
-		case one.name() == "Canary", one.name() == "VarveCrashLoop" && p.s.crashLoop.Load():
+		case p.mayLast(one):
+		case slices.ContainsFunc(p.pages[:i], one.repeats):
+			p.s.failf("%v has ended, and at once begun again", one)
 		case !p.explainsLocked(one, one.fired, lateMax):
 			p.s.failUnlessStarved(one.fired, "%v has no cause", one)
 		case !one.resolved.IsZero() && !p.explainsLocked(one, one.resolved, heldMax):

@@ -268,6 +268,6 @@ func (k *soak) restoreLastBackup() {
 	k.start(k.nodes...)
 	k.await("the restore is accepted", func() error { return k.varve("cluster", "restore", "--yes", "--url="+first.URL()) })
 	k.awaitRest()
-	k.verifyAsOf(first, last.Taken)
+	k.verifyAsOf(first, last.Taken.Add(-5*time.Second)) // A backup gets its time just after its checkpoints.
 	k.expectReconciled(first)
 }

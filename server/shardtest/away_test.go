@@ -190,7 +190,7 @@ func TestAlertsOutliveEachShard(t *testing.T) {
 		for _, shard := range killed {
 			c.wantAlertsWithout(shard, func() { c.kill(shard) })
 			c.start(shard)
-			time.Sleep(15 * time.Second)
+			time.Sleep(45 * time.Second)
 			c.want(fmt.Sprint("VarveShardWithoutMajority", shard), "firing resolved")
 		}
 

@@ -16,6 +16,9 @@ const (
 	alertAfter  = time.Minute
 	resendEvery = 15 * time.Second
 	validFor    = 4 * time.Minute
+	// ruleLag is how long that rule may still see a shard without a leader, by its last sample. An earlier end of
+	// the alert would let the rule begin it again, and page for a shard that is back.
+	ruleLag = 30 * time.Second
 )
 
 // Alert is VarveShardWithoutMajority or VarveRuleGroupsStopped for one shard. It belongs to the default tenant.
@@ -43,7 +46,10 @@ type subject struct {
 	rules bool
 }
 
-type alarm struct{ fired, sent time.Time }
+type alarm struct {
+	fired, sent time.Time
+	seen        time.Time // the last look at which it was true
+}
 
 // sound sends the alerts, and then appoints the deputy. So a deputy resolves its alert before it stops.
 func (w *Watch) sound(a *alarms) {
@@ -56,7 +62,12 @@ func (w *Watch) sound(a *alarms) {
 		}
 	}
 	for n, one := range a.firing {
-		switch d, serving := absent[n]; {
+		d, serving := absent[n]
+		if d > 0 {
+			one.seen = now
+		}
+		switch {
+		case d == 0 && sends && !deputy && now.Sub(one.seen) < ruleLag: // Only the first shard's leader feeds the rule.
 		case !serving || d == 0:
 			a.send(newAlert(n, one.fired, now))
 			delete(a.firing, n)

@@ -163,6 +163,10 @@ func TestShardsThatDoNotCallAreLeftOut(t *testing.T) {
 		}
 		s.pass(time.Second, func() {})
 		want(3)
+		if fmt.Sprint(s.alerts) != "[3 resolved=false]" {
+			t.Errorf("while the rule may still fire, the alerts are %v", s.alerts)
+		}
+		s.pass(ruleLag, func() { s.leaders[3] = cluster.Hints{} })
 		if fmt.Sprint(s.alerts) != "[3 resolved=false 3 resolved=true]" {
 			t.Errorf("the alerts are %v", s.alerts)
 		}
