@@ -52,9 +52,7 @@ func (r *ColumnReader) findSources(ctx context.Context, i int) error {
 	if err := r.collectRows(ctx, i); err != nil {
 		return err
 	}
-	if i%head.WarmMax == 0 && len(r.set.epochs) > 0 && len(r.set.entries) > fewSeries {
-		r.warmMemory(r.set.entries[i:min(i+head.WarmMax, len(r.set.entries))])
-	}
+	r.warmFrom(i)
 	if err := r.collectMemory(&r.set.entries[i]); err != nil {
 		return err
 	}
@@ -169,6 +167,13 @@ func (r *ColumnReader) collectSealed(e *entry) error {
 		}
 	}
 	return nil
+}
+
+// warmFrom calls warmMemory if series i is the first of its batch.
+func (r *ColumnReader) warmFrom(i int) {
+	if i%head.WarmMax == 0 && len(r.set.epochs) > 0 && len(r.set.entries) > fewSeries {
+		r.warmMemory(r.set.entries[i:min(i+head.WarmMax, len(r.set.entries))])
+	}
 }
 
 // warmMemory prepares collectMemory for the next series.

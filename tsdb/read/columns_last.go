@@ -10,6 +10,8 @@ import (
 	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb/block"
+	"github.com/varve-db/varve/tsdb/head"
+	"github.com/varve-db/varve/tsdb/view"
 )
 
 // newest is the newest float found so far.
@@ -30,6 +32,13 @@ func (n *newest) add(t int64, bits uint64) {
 	}
 }
 
+// addLast takes in the newest of some floats that is not too late.
+func (n *newest) addLast(times []int64, values []float64) {
+	if at := sort.Search(len(times), func(k int) bool { return times[k] > n.to }) - 1; at >= 0 {
+		n.add(times[at], math.Float64bits(values[at]))
+	}
+}
+
 // Last returns the newest sample of series i with a time in (from, to] and in the
 // set's range: a float, which may be a stale marker, or the record of a histogram,
 // which is valid until the next Read or Last. Where memory or a column's summary
@@ -43,6 +52,7 @@ func (r *ColumnReader) Last(ctx context.Context, i int, from, to int64) (t int64
 	if mint := r.set.q.oldestOf(e, r.set.mint); mint > math.MinInt64 {
 		n.from = max(from, mint-1)
 	}
+	r.warmFrom(i)
 	exact := r.lastInMemory(e, &n)
 	if exact && !r.lastKept(e, &n) {
 		if exact, err = r.lastInRows(ctx, i, &n); err != nil {
@@ -65,7 +75,7 @@ func (r *ColumnReader) lastInMemory(e *entry, n *newest) (exact bool) {
 			continue
 		}
 		t, bits, found, exact := epoch.Last(e.ref, n.to)
-		if !exact {
+		if !exact && !r.lastOfEpoch(epoch, e, n) {
 			return false
 		}
 		if found {
@@ -73,6 +83,25 @@ func (r *ColumnReader) lastInMemory(e *entry, n *newest) (exact bool) {
 		}
 	}
 	return true
+}
+
+// lastOfEpoch decodes what an epoch has of a series that goes on after the time asked for. That is so for an offset, and
+// for a dashboard that aligns its time. It reports false if there are other samples than floats.
+func (r *ColumnReader) lastOfEpoch(epoch *view.Epoch, e *entry, n *newest) (exact bool) {
+	var err error
+	r.head.Reset()
+	r.chunks, err = epoch.AppendChunks(e.ref, head.Span{Min: n.from, Max: n.to}, 0, &r.head, r.chunks[:0])
+	for i := 0; i < len(r.chunks) && err == nil; i++ {
+		switch c := &r.chunks[i]; c.Encoding {
+		case chunks.EncFloat:
+			err = r.lastOfChunk(c, n)
+		case chunks.EncColumns:
+			n.addLast(c.Times, c.Values)
+		default:
+			return false
+		}
+	}
+	return err == nil // Otherwise lastOfAll reports it.
 }
 
 // lastKept takes in what is kept of the newest samples of the series. It returns
@@ -109,7 +138,7 @@ func (r *ColumnReader) lastInRows(ctx context.Context, i int, n *newest) (exact 
 		if err := r.chargeBytes(int64(len(s.Data))); err != nil {
 			return false, err
 		}
-		if err := r.lastOfChunk(s, n); err != nil {
+		if err := r.lastOfChunk(&s.Chunk, n); err != nil {
 			if err = r.set.q.tolerate(err, r.set.q.readers[s.reader].held.ID, s.flush); err != nil {
 				return false, err
 			}
@@ -207,17 +236,15 @@ func knownBits(info column.Info, at, length int) (bits uint64, ok bool) {
 	}
 }
 
-// lastOfChunk takes in the newest of a flushed chunk of floats.
-func (r *ColumnReader) lastOfChunk(s *source, n *newest) (err error) {
+// lastOfChunk takes in the newest of a chunk of floats.
+func (r *ColumnReader) lastOfChunk(s *chunks.Chunk, n *newest) (err error) {
 	times := r.times.buffer(s.Count)
 	times, r.values, err = chunks.DecodeFloats(times, r.values[:0], s.Data, s.Count)
 	r.times.scratch = times
 	if err != nil {
 		return err
 	}
-	if at := sort.Search(len(times), func(k int) bool { return times[k] > n.to }) - 1; at >= 0 {
-		n.add(times[at], math.Float64bits(r.values[at]))
-	}
+	n.addLast(times, r.values)
 	return nil
 }
 
