@@ -22,12 +22,15 @@ func newBinary(q *Query, e *parser.BinaryExpr, grid Grid, lhs, rhs Operator) Ope
 		if right {
 			o.vector, o.scalar, b.keepsRight = rhs, lhs, true
 		}
+		if !b.dropsName() {
+			return q.filtered(o)
+		}
 		return q.merged(o, true)
 	case e.Op == parser.LOR:
 		return q.merged(&union{query: q, matching: e.VectorMatching, grid: grid, lhs: lhs, rhs: rhs}, true)
 	case e.Op == parser.LAND || e.Op == parser.LUNLESS:
 		o := &intersection{query: q, matching: e.VectorMatching, grid: grid, lhs: lhs, rhs: rhs, unless: e.Op == parser.LUNLESS}
-		return q.merged(o, true)
+		return q.filtered(o)
 	}
 	return q.merged(newJoin(q, b, grid, lhs, rhs), true)
 }

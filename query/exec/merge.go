@@ -22,6 +22,14 @@ func (q *Query) merged(op Operator, rangeEval bool) Operator {
 	return m
 }
 
+// filtered is merged for an operator that changes no label. Its operand is merged already, unless names are removed late.
+func (q *Query) filtered(op Operator) Operator {
+	if !q.DelayedNames {
+		return op
+	}
+	return q.merged(op, true)
+}
+
 // merge is what merged returns.
 type merge struct {
 	query  *Query
