@@ -6,7 +6,7 @@ import type { Dialect } from '../shared/api'
 import { lasting } from '../shared/duration'
 import { useForm } from '../shared/form'
 import { count, counted, seriesName, unitNames, visible, type Unit } from '../shared/format'
-import { useLookup } from '../shared/load'
+import { Old, useLookup } from '../shared/load'
 import { Card, Problem, Warnings } from '../shared/parts'
 import { condition } from '../promql/rewrite'
 import { useUTC } from '../shared/store'
@@ -19,7 +19,7 @@ import { RuleEdit } from './edit'
 import { replacesBuiltIn, seriesLabels } from '../shared/rules'
 import { replay, type Firing, type Trial } from './replay'
 import { dialectOf, newRule, openRule, type Opened, type WrittenRule } from './ruler'
-import { Saving, useReadOnly, type Outcomes } from './saving'
+import { Removals, Saving, useReadOnly, type Outcomes } from './saving'
 import { inUnit, onAxis, plainNumber, suggestSummary, thresholdPromQL } from './units'
 
 interface Props extends Outcomes {
@@ -67,7 +67,7 @@ function readings(parameters: URLSearchParams, expr: string) {
   return [...(parameters.has('hosts') ? [ofHost] : []), { words: 'the height of the whole stack', expr: stackHeight(stack) }, alone]
 }
 
-function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { first: Opened; dialect: Dialect }) {
+function Form({ first, dialect, parameters, Graph, onSaved, onRemoved }: Props & { first: Opened; dialect: Dialect }) {
   const readOnly = useReadOnly(first)
   const [saved, setSaved] = useState(() => new RuleEdit(first))
   const original = first.group.rules[first.index]
@@ -118,8 +118,15 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
     value: draft[name],
     onInput: ({ currentTarget: { value } }: { currentTarget: { value: string } }) => setTyped((d) => ({ ...d, [name]: value })),
   })
+  // These buttons stand above the graph, whose arrival would move them from under the pointer.
+  // A removal checks the rule itself, so a graph that fails does not turn it off.
+  const removals = !readOnly && (
+    <div class="toolbar">
+      <Old.Provider value={false}><Removals edit={saved} onDone={() => { form.discard(); onRemoved() }} /></Old.Provider>
+    </div>
+  )
   return (
-    <Card title={saved.rule.alert ? `Adjust ${saved.rule.alert}` : 'Create an alert'} class="alert-form">
+    <Card title={saved.rule.alert ? `Adjust ${saved.rule.alert}` : 'Create an alert'} aside={removals} class="alert-form">
       <Warnings all={readOnly ? [readOnly] : []} />
       <textarea aria-label="Expression" spellcheck={false} rows={3} value={rule.expr} onInput={(e) => edit(e.currentTarget.value)} />
       {typed.expr === undefined && variables.filter((v) => covered.uses.has(v.name)).map((v) => (
@@ -153,7 +160,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
       </p>
       <Problem error={failure} />
       <Warnings all={firings && tried.warnings} />
-      {values && (
+      {!values ? <p class="empty coming">Loading…</p> : (
         <Graph measured={values.measured} limit={drawn.limit} threshold={missing ? undefined : condition(rule.expr).threshold}
           unit={unit} period={period} firings={firings ?? []} dialect={dialect} />
       )}
@@ -163,7 +170,7 @@ function Form({ first, dialect, parameters, Graph, ...outcomes }: Props & { firs
         <label>Severity<input {...field('severity')} /></label>
         <label class="summary whole-line">Summary<textarea rows={2} spellcheck={false} {...field('summary')} /></label>
       </div>
-      <Saving form={form} edit={saved} onEdit={setSaved} rule={rule} ready={!missing && rule.alert !== '' && values?.measured === drawn.measured} {...outcomes} />
+      <Saving form={form} edit={saved} onEdit={setSaved} rule={rule} ready={!missing && rule.alert !== '' && values?.measured === drawn.measured} onSaved={onSaved} />
     </Card>
   )
 }

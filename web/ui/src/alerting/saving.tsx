@@ -5,7 +5,6 @@ import { forbids, useAccess } from '../shared/access'
 import { Action, ask } from '../shared/action'
 import { FormProblem, type Form } from '../shared/form'
 import { visible } from '../shared/format'
-import { Old } from '../shared/load'
 import { replacesBuiltIn } from '../shared/rules'
 import type { RuleEdit } from './edit'
 import { ruleYAML, type Opened, type WrittenRule } from './ruler'
@@ -37,12 +36,12 @@ function addressOf({ namespace, group, index }: Opened): URLSearchParams {
   return new URLSearchParams({ file: namespace, group: group.name, alert, nth: String(nth) })
 }
 
-interface Props extends Outcomes {
+interface Props extends Pick<Outcomes, 'onSaved'> {
   form: Form; edit: RuleEdit; rule: WrittenRule; ready: boolean
   onEdit(next: RuleEdit): void // after a save as a new alert
 }
 
-export function Saving({ form, edit, rule, ready, onEdit, onSaved, onRemoved }: Props) {
+export function Saving({ form, edit, rule, ready, onEdit, onSaved }: Props) {
   const { namespace, group } = edit.opened
   const builtIn = replacesBuiltIn(group)
   const readOnly = useReadOnly(edit.opened)
@@ -88,8 +87,6 @@ export function Saving({ form, edit, rule, ready, onEdit, onSaved, onRemoved }: 
           <button type="button" disabled={!ready || !renamed} title={renamed ? undefined : 'A new alert needs another name.'} onClick={saveAsNew}>Save as a new alert</button>
         )}
         <button type="button" disabled={!ready} onClick={() => void copyYAML()}>Copy YAML</button>
-        {/* A removal checks the rule itself, so a graph that fails does not turn it off. */}
-        <Old.Provider value={false}>{!readOnly && <Removals edit={edit} onDone={() => { form.discard(); onRemoved() }} />}</Old.Provider>
         <a href="#/alerts">All alerts</a>
         <span class="note">{rule.alert === '' && 'The alert needs a name.'}</span>
       </div>
@@ -101,7 +98,7 @@ export function Saving({ form, edit, rule, ready, onEdit, onSaved, onRemoved }: 
 }
 
 // Removals has the buttons that end an alert, or its changes.
-function Removals({ edit, onDone }: { edit: RuleEdit; onDone(): void }) {
+export function Removals({ edit, onDone }: { edit: RuleEdit; onDone(): void }) {
   const { alert } = edit.rule
   const stored = !!edit.opened.version
   const common = { danger: true, onDone }

@@ -140,10 +140,10 @@ export function Ask({ title, question, verb, danger, children, review, act, anyw
         {changed && <p class="note"><a href={location.href} target="_blank">See what is stored</a> in a new tab.</p>}
         {error && isUnanswered(error) && <p class="note">The request may have taken effect.</p>}
         {saving && <p class="note" role="status"><span class="spinner" /> The request is sent. Closing this does not take it back.</p>}
-        <div class="toolbar" key={String(confirming)}>
+        <div class="toolbar" key={String(confirming)} onClickCapture={dropSecondClick}>
           {reviewing && !saving && <button type="button" class="retreat" onClick={() => setConfirming(false)}>Back</button>}
           {(!reviewing || saving || changed) && <button type="button" class="retreat" onClick={cancel}>{saving ? 'Close' : 'Cancel'}</button>}
-          <button type="submit" class={danger && confirming ? 'danger' : 'primary'} disabled={saving} onClick={dropSecondClick}>
+          <button type="submit" class={danger && confirming ? 'danger' : 'primary'} disabled={saving}>
             {!confirming ? 'Continue' : forced ? `${verb.split(' ')[0]} anyway` : verb}
           </button>
         </div>

@@ -19,6 +19,13 @@ async function doubleClick(page, control) {
   }
 }
 
+// secondClick is the end of a double click whose first half has opened a dialog below the pointer.
+async function secondClick(page, control) {
+  await control.hover()
+  await page.mouse.down({ clickCount: 2 })
+  await page.mouse.up({ clickCount: 2 })
+}
+
 async function tryPlace(s, { fill, address, before, opener, names, left, undoes }) {
   const page = await s.open()
   page.tolerant = true // A refresh may meet what was just deleted.
@@ -38,6 +45,8 @@ async function tryPlace(s, { fill, address, before, opener, names, left, undoes 
     if (writes.length > 0) throw new Error(`it acts without a question: ${writes}`)
     const question = await dialog.locator('.question').innerText()
     if (!question.includes(names ?? 'doomed')) throw new Error(`the question does not name what it touches: ${question}`)
+    for (const met of await dialog.getByRole('button').all()) await secondClick(page, met)
+    if (writes.length > 0 || !await dialog.isVisible()) throw new Error('a button of the dialog takes the second half of a double click')
     await page.keyboard.press('Escape')
     await dialog.waitFor({ state: 'detached' })
     await opener(page).click()
@@ -74,6 +83,19 @@ async function noPlaceIsLeftOut(s) {
     s.check(!/ danger[ \n]|"danger"/.test(text) || [...tried, ...spareData].includes(file), `${file} destroys something, and is not tried`)
     s.check(!/(?<![.\w]|async )confirm\(/.test(text) || file === 'shared/leaving.ts', `${file} asks in a way of its own`)
   }
+}
+
+async function buttonStaysUnderThePointer(s) {
+  const page = await s.open()
+  let release
+  const released = new Promise((resolve) => { release = resolve })
+  await s.go(page, '#/alerts?search=HostCPUBusy')
+  await page.route('**/query_range*', (route) => released.then(() => route.fallback()))
+  await page.getByRole('link', { name: 'Adjust' }).first().click()
+  const first = await button(page, 'Turn off').boundingBox()
+  release()
+  await page.getByText('The graph has no values').waitFor()
+  s.check((await button(page, 'Turn off').boundingBox()).y === first.y, 'the graph of an alert moves Turn off')
 }
 
 const preview = async (page, selector) => {
@@ -157,4 +179,6 @@ const files = {
 }
 const flags = () => ['--config.file=varve.yml', '--alertmanager.config.file=alertmanager.yml', '--web.enable-admin-api', '--rules.host-alerts']
 
-export const destroy = (s) => withServer(s, { files, flags }, [noPlaceIsLeftOut, everyPlace, timesReadAlike, deletionEndsWithItsPreview, silenceOfTwoPeople])
+export const destroy = (s) => withServer(s, { files, flags }, [
+  noPlaceIsLeftOut, everyPlace, buttonStaysUnderThePointer, timesReadAlike, deletionEndsWithItsPreview, silenceOfTwoPeople,
+])
