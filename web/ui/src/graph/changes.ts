@@ -18,6 +18,9 @@ const keepMs = 86400e3
 // The browser's event "storage" only reaches other tabs. This event tells the components of this tab.
 const changedEvent = 'varve-changes'
 
+// A change from before this time was made before the last reload.
+export const loadedAt = Date.now()
+
 const storageKey = () => `varve.changes ${location.pathname}`
 // unstored holds the list in memory instead.
 let unstored: Change[] | undefined // while the browser's storage is full or forbidden

@@ -137,6 +137,27 @@ async function copies(s) {
   same(await cat.getByText('is saved.').count(), 0, 'an earlier save is reported beside the form')
 }
 
+async function notices(s) {
+  const page = await openBoard(s, 'Notices')
+  const notice = page.locator('.change-notice')
+  const says = (wanted) => eventually(() => notice.innerText(), wanted, 'the notice')
+  await page.clock.setFixedTime(Date.now()) // A notice must not end by its age.
+  const later = async () => page.clock.setFixedTime(await page.evaluate(() => Date.now() + 1))
+  await fromMenu(page, 'A', 'Duplicate')
+  await says(/is duplicated/)
+  await later()
+  await link(page, 'Add a panel').click()
+  await field(page, 'Title').fill('D')
+  await says('')
+  await write(page, 'queue')
+  await button(page, 'Save and add another').click()
+  await says(/“D” is added/)
+  await later()
+  await s.go(page, '#/views?name=Notices')
+  await button(page, 'Undo the last change').waitFor()
+  await says('')
+}
+
 const renamed = (s) => eachLook(s, async (page, look) => {
   page.tolerant = true
   const [name, next] = [`Was-${look.name}`, `Is-${look.name}`]
@@ -334,6 +355,18 @@ async function manyDashboards(s) {
   await page.goBack()
   await link(page, 'Team 999').waitFor()
   same(await field(page, 'Search dashboards').inputValue(), 'team 999')
+
+  await s.go(page, '#/query?e0=queue')
+  await button(page, 'Add to dashboard…').click()
+  const menu = page.getByRole('combobox', { name: 'Add to' })
+  const offers = (wanted) => eventually(() => menu.locator('option').allInnerTexts(), ['a new dashboard', ...wanted], 'the menu')
+  await field(page, 'Search dashboards').fill('team 999')
+  await offers(['Team 999', 'Team 1999'])
+  await menu.selectOption('Team 999')
+  await field(page, 'Search dashboards').fill('1777')
+  await offers(['Team 999', 'Team 1777'])
+  await page.keyboard.press('Enter')
+  ok(await menu.evaluate((e) => e === document.activeElement), 'Enter in the search does not lead to the menu')
 }
 
 async function list(s) {
@@ -351,5 +384,6 @@ async function list(s) {
 }
 
 export const saving = (s) => withThings(s, [
-  lostPanel, lostDashboard, slowPanel, copies, renamed, mistakes, olderLeader, bounds, overwritten, repeats, hourlyGauge, twoAlerts, builtIn, manyDashboards, list,
+  lostPanel, lostDashboard, slowPanel, copies, notices, renamed, mistakes, olderLeader, bounds, overwritten, repeats, hourlyGauge, twoAlerts, builtIn,
+  manyDashboards, list,
 ])

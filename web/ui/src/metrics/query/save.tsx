@@ -1,6 +1,6 @@
 // The form of the Query page that adds its panels to a dashboard. It never replaces a panel.
 
-import { useState } from 'preact/hooks'
+import { useRef, useState } from 'preact/hooks'
 import { DashboardEdit, waysOn, type Way } from '../../graph/edit'
 import { newID, withNewIDs } from '../../graph/panelids'
 import { checkParses } from '../../graph/parsing'
@@ -8,8 +8,9 @@ import { findView, listViews, mayNotSave, nameMax, newRefresh, toContent, viewLi
 import { fill, type Bindings } from '../../graph/variables'
 import { NameField } from '../../graph/naming'
 import { useAccess } from '../../shared/access'
+import { hasWords } from '../../shared/data'
 import { closing, FormProblem, Mistake, Progress, useForm } from '../../shared/form'
-import { beginning, counted, visible } from '../../shared/format'
+import { beginning, count, counted, visible } from '../../shared/format'
 import { useLookup } from '../../shared/load'
 import { Problem } from '../../shared/parts'
 import type { QueryState } from '../../shared/route'
@@ -54,13 +55,7 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
   if (refusal) return <p class="warning" role="status">{refusal}</p>
   return (
     <form class="card saving" aria-label="Add to a dashboard" onSubmit={(e) => { e.preventDefault(); save() }} onKeyDown={onKeyDown}>
-      <label>
-        Add to
-        <select value={target} onChange={(e) => { setTarget(e.currentTarget.value); form.dismiss() }}>
-          <option value="">a new dashboard</option>
-          {list.data?.views.filter((v) => !v.error).map((v) => <option key={v.name} value={v.name}>{visible(v.name)}</option>)}
-        </select>
-      </label>
+      <Target names={list.data?.views.filter((v) => !v.error).map((v) => v.name) ?? []} value={target} onSet={(next) => { setTarget(next); form.dismiss() }} />
       {!target && <NameField value={name} onInput={setName} />}
       <div class="titles">
         {state.panels.map((p, i) => p.expr.trim() !== '' && (
@@ -79,5 +74,39 @@ export function SaveForm({ state, bindings, onChange, onClose }: Props) {
         <span class="note" role="status">{fault || outcome}</span>
       </div>
     </form>
+  )
+}
+
+const searchFromNames = 9
+
+// Target is the menu of the dashboards. Its search reads as that of their list, and never changes the choice.
+function Target({ names, value, onSet }: { names: string[]; value: string; onSet(name: string): void }) {
+  const [search, setSearch] = useState('')
+  const menu = useRef<HTMLSelectElement>(null)
+  const found = names.filter((name) => hasWords(name, search))
+  const offered = value === '' || found.includes(value) ? found : [value, ...found]
+  // Enter would save to the dashboard that was chosen before the search.
+  const toMenu = (e: KeyboardEvent) => {
+    if (e.key !== 'Enter') return
+    e.preventDefault()
+    menu.current!.focus()
+  }
+  return (
+    <>
+      {names.length >= searchFromNames && (
+        <label>
+          Search dashboards
+          <input type="search" placeholder="words of the name" value={search} onInput={(e) => setSearch(e.currentTarget.value)} onKeyDown={toMenu} />
+        </label>
+      )}
+      <label>
+        Add to
+        <select ref={menu} value={value} onChange={(e) => onSet(e.currentTarget.value)}>
+          <option value="">a new dashboard</option>
+          {offered.map((name) => <option key={name} value={name}>{visible(name)}</option>)}
+        </select>
+      </label>
+      {search !== '' && <span class="note" role="status">The search finds {count(found.length)} of {counted(names.length, 'dashboard')}.</span>}
+    </>
   )
 }

@@ -4,7 +4,7 @@
 // In names, a view is a dashboard. The URL parameter edit says which form is open: a panel's index, "new" or "settings".
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { useChanges, type Change } from '../../graph/changes'
+import { loadedAt, useChanges, type Change } from '../../graph/changes'
 import { DashboardEdit } from '../../graph/edit'
 import { newID } from '../../graph/panelids'
 import { getView, mayNotSave, newRefresh, panelName, toState, viewLink, type SavedView } from '../../graph/saved'
@@ -16,6 +16,7 @@ import { visible } from '../../shared/format'
 import { useCode, useData } from '../../shared/load'
 import { Problem, Warnings } from '../../shared/parts'
 import { formatRoute, type Route } from '../../shared/route'
+import { useChange } from '../../shared/store'
 import type { SavedPanel, Variable } from '../../shared/view'
 import { Board } from './board'
 import { PanelMenu } from './edit/menu'
@@ -69,6 +70,9 @@ export function Saved({ name, route }: { name: string; route: Route }) {
   const [returnTo, setReturnTo] = useState<{ index: number }>()
   const [added, setAdded] = useState(0) // gives each further panel an empty editor
   const [undone, setUndone] = useState<Report>()
+  // A reload, or the opening of a form, ends the notice of an earlier change.
+  const [noticedFrom, setNoticedFrom] = useState(loadedAt)
+  useChange(edit, () => edit !== null && setNoticedFrom(Date.now()))
   const own = useMemo(() => view && { ...toState(view), saved: name }, [view])
   if (!view || !own) return error ? <><Problem error={error} /><ViewList /></> : <p class="empty">Loading…</p>
 
@@ -123,7 +127,7 @@ export function Saved({ name, route }: { name: string; route: Route }) {
   // The notice reports the last undo or the last change, whichever is newer.
   const report = undone && undone.at >= (lastChange?.at ?? 0) ? undone : lastChange
   // Beside the form of a stored thing, it would read as the result of that form. After "Save and add another" it is the only sign.
-  const told = edit === null || edit === 'new' ? report : undefined
+  const told = report && report.at >= noticedFrom && (edit === null || edit === 'new') ? report : undefined
   const mayChange = access && !refusal && edit === null
   const tools = mayChange && (
     <>
