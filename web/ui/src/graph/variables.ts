@@ -33,7 +33,7 @@ function builtIn(name: string, { from, to, step, interval, rateInterval }: Clock
 
 const reference = /(\$\w+|\$\{\w+(?::\w+)?\}|\[\[\w+(?::\w+)?\]\])/g
 const nameAndFormat = (written: string) => written.match(/\w+/g)!
-const references = (text = '') => (text.match(reference) ?? []).map((written) => nameAndFormat(written)[0])
+export const references = (text = '') => (text.match(reference) ?? []).map((written) => nameAndFormat(written)[0])
 
 // needs lists the variables that the menu of a variable depends on.
 export const needs = (v: Variable) => [...references(v.match), ...references(v.regex)]

@@ -188,6 +188,30 @@ const renamed = (s) => eachLook(s, async (page, look) => {
   same([await titles(s, next), (await stored(s, next)).step], ['Mine Theirs C', '5m'])
 })
 
+async function menus(s) {
+  const variables = [{ name: 'host', label: 'host', kind: 'label' }, { name: 'old', label: 'host', kind: 'label', regex: '(stored' }]
+  await storeView(s, 'Menus', { variables, panels: [{ title: 'A', queries: ['queue{host="$host"}'] }] })
+  const page = await open(s, '#/views?name=Menus&edit=settings')
+  const variable = (n) => page.getByRole('group', { name: `Variable ${n}` })
+  const rows = [['Of the series', 'rate(queue[5m])', 'needs a selector', 'queue'], ['Regex', '(a', 'of the variable host is invalid', '(?i)(A)']]
+  for (const [label, wrong, said, right] of rows) {
+    await field(variable(1), label).fill(wrong)
+    await button(page, 'Save').click()
+    await sees(page, said)
+    await field(variable(1), label).fill(right)
+  }
+  await button(page, 'Add a variable').click()
+  await variable(3).getByLabel('Values from').selectOption('list')
+  await field(variable(3), 'Name').fill('window')
+  await field(variable(3), 'Values').fill('1m, 5m,')
+  await button(page, 'Save').click()
+  await link(page, 'Settings').click()
+  const [host, , list] = (await stored(s, 'Menus')).variables
+  same([host.match, host.regex, list.options], ['queue', '(?i)(A)', ['1m', '5m']])
+  await button(variable(1), 'Remove').click()
+  await sees(page, 'A panel uses $host')
+}
+
 async function mistakes(s) {
   const variables = [{ name: 'window', label: '', kind: 'list', options: ['5m'] }]
   await storeView(s, 'Mistakes', { variables, panels: [{ title: 'A', queries: ['broken('] }] })
@@ -384,6 +408,6 @@ async function list(s) {
 }
 
 export const saving = (s) => withThings(s, [
-  lostPanel, lostDashboard, slowPanel, copies, notices, renamed, mistakes, olderLeader, bounds, overwritten, repeats, hourlyGauge, twoAlerts, builtIn,
+  lostPanel, lostDashboard, slowPanel, copies, notices, renamed, menus, mistakes, olderLeader, bounds, overwritten, repeats, hourlyGauge, twoAlerts, builtIn,
   manyDashboards, list,
 ])

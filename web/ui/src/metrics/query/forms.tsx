@@ -21,7 +21,7 @@ function VariableFields({ v, onChange }: { v: Variable; onChange(next: Variable)
       <Field label="Name" value={v.name} onSet={(name) => set({ name })} />
       {asks && <Field label="Of the series" value={v.match} hint={'all, or up{job="$job"}'} onSet={(match) => set({ match: match || undefined })} />}
       {asks && v.kind && <Field label="Regex" value={v.regex} hint="optional" onSet={(regex) => set({ regex: regex || undefined })} />}
-      {v.kind === 'list' && <Field label="Values" value={v.options?.join(', ')} hint="1m, 5m, 1h" onSet={(text) => set({ options: text.split(',').map((value) => value.trim()) })} />}
+      {v.kind === 'list' && <Field label="Values" value={v.options?.join(', ')} hint="1m, 5m, 1h" onSet={(text) => set({ options: text.replace(/,$/, '').split(',').map((value) => value.trim()) })} />}
       {v.kind !== 'text' && <Tick label="several or all" value={v.multiple} onSet={(multiple) => set({ multiple, first: undefined })} />}
       {v.kind && <Tick label="hidden" value={v.hidden} onSet={(hidden) => onChange({ ...v, hidden })} />}
     </>

@@ -6,10 +6,10 @@
 import { useState } from 'preact/hooks'
 import { DashboardEdit, waysOn, type Way } from '../../../graph/edit'
 import { NameField } from '../../../graph/naming'
-import { checkParses } from '../../../graph/parsing'
+import { checkMenus, checkParses } from '../../../graph/parsing'
 import { toContent, toState, type SavedView } from '../../../graph/saved'
 import { deleteDashboard } from '../../../graph/undo'
-import { variableFault, withMetric, type Bindings } from '../../../graph/variables'
+import { references, variableFault, withMetric, type Bindings } from '../../../graph/variables'
 import { Field, Tick } from '../../../metrics/query/fields'
 import { VariablesForm } from '../../../metrics/query/forms'
 import { resolve } from '../../../metrics/query/query'
@@ -47,6 +47,12 @@ function refreshFault(text: string): string {
 // expressionsOf lists the PromQL that this form edits.
 const expressionsOf = ({ deployments, variables = [] }: SavedView) => [deployments ?? '', ...variables.map((v) => v.match ?? '')]
 
+// missed names the variables that an edit has removed or renamed, although a panel uses them.
+function missed(before: SavedView, after: SavedView): string[] {
+  const used = new Set(before.panels.flatMap((p) => p.queries).flatMap((text) => references(text)))
+  return (before.variables ?? []).map((v) => v.name).filter((name) => used.has(name) && !after.variables?.some((v) => v.name === name))
+}
+
 export function Settings({ view, chosen, bindings, cancelLink, onSaved }: Props) {
   // seen is the dashboard as it was when the form opened, and draft has the user's edits. edit saves only their difference, so it keeps
   // what other people have changed meanwhile.
@@ -77,6 +83,7 @@ export function Settings({ view, chosen, bindings, cancelLink, onSaved }: Props)
     const mistake = fault()
     if (mistake) throw new Mistake(mistake)
     await checkParses(expressionsOf(draft), { variables: draft.variables, bindings }, expressionsOf(seen))
+    await checkMenus(draft.variables, bindings, seen.variables)
     const { variables } = toContent({ ...state, variables: keepChosen ? draft.variables?.map(withChoice) : draft.variables })
     return edit.save('The settings are saved.', { ...draft, name: draft.name.trim(), variables }, way)
   }, onSaved)
@@ -118,6 +125,7 @@ export function Settings({ view, chosen, bindings, cancelLink, onSaved }: Props)
       </div>
       <h3>Variables</h3>
       <VariablesForm all={draft.variables ?? []} onChange={setVariables} />
+      <Warnings all={missed(seen, draft).map((name) => `A panel uses $${name}, which is no longer a variable.`)} />
       {!!seen.variables?.length && <p><Tick label="Open with the values that the menus have now" value={keepChosen} onSet={setKeepChosen} /></p>}
       <button type="button" class="danger" onClick={remove}>Delete the dashboard</button>
       <Problem error={deleting.error} />
