@@ -157,6 +157,27 @@ async function mistake(s) {
   s.check(await second.getByRole('button', { name: 'CSV' }).isEnabled() && await page.locator('.stale').count() === 0, 'a typing mistake counts as an outage')
 }
 
+async function cardinality(s) {
+  const page = await s.open()
+  page.tolerant = true
+  await s.go(page, '#/cardinality')
+  let release
+  const released = new Promise((resolve) => { release = resolve })
+  await page.route('**/api/v1/query?*', (route) => released.then(() => route.fallback()))
+  await page.locator('.card', { hasText: 'Labels with the most values' }).getByRole('button').first().click()
+  await page.evaluate(() => { location.hash = '#/rules' })
+  const responded = page.waitForEvent('requestfinished', (request) => request.url().includes('/query?'))
+  release()
+  await responded
+  await page.waitForResponse(/api\/v1\/(rules|query)/)
+  s.check(page.url().endsWith('#/rules'), 'a late response takes the user from another page')
+
+  await page.route('**/status/tsdb?*', (route) => route.abort())
+  await s.go(page, '#/cardinality')
+  await page.getByText('The server cannot be reached.').waitFor()
+  s.check(await page.locator('.card', { hasText: 'Metrics with the most series' }).count() === 0, 'a list that did not load reads as empty')
+}
+
 async function killed(s) {
   const page = await s.open()
   page.tolerant = true
@@ -174,5 +195,5 @@ export async function loading(s) {
     'team.yml': '{route: {receiver: team}, receivers: [{name: team}]}\n',
   }
   const flags = () => ['--config.file=varve.yml', '--alertmanager.config.file=team.yml', '--web.enable-admin-api']
-  return withServer(s, { files, flags }, [everyPage, fill, ...places.map(visit), ages, mistake, killed])
+  return withServer(s, { files, flags }, [everyPage, fill, ...places.map(visit), ages, mistake, cardinality, killed])
 }

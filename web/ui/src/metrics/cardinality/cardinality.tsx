@@ -14,7 +14,12 @@ import { formatTime } from '../../shared/time'
 import { Unread } from './unread'
 import { countBy, narrow, tableLink, uncounted } from './usage'
 
-const open = (expr: string) => { location.hash = tableLink(expr) }
+// follow makes the handler of a link whose address needs requests. A late response must not take the user from another page.
+const follow = (addressOf: (name: string) => Promise<string>) => async (name: string) => {
+  const from = location.hash
+  const to = await addressOf(name)
+  if (location.hash === from) location.hash = to
+}
 
 // hasSamples is true after an error too: the page that follows says what is wrong.
 const hasSamples = (match: string[], range: string) =>
@@ -31,25 +36,25 @@ async function reach(match: string[]): Promise<string> {
 
 async function toSeries(name: string) {
   const selector = narrow('', '__name__', '=', name)
-  open(`last_over_time(${uncounted(selector)}[${await reach([selector])}])`)
+  return tableLink(`last_over_time(${uncounted(selector)}[${await reach([selector])}])`)
 }
 
 async function toLabel(name: string) {
   const match = [narrow('', name, '!=', '')]
-  open(countBy(name, match, await reach(match)))
+  return tableLink(countBy(name, match, await reach(match)))
 }
 
 async function toPair(pair: string) {
   // Which = ends the name is known by the names there are.
   const names = pair.split('=').length > 2 ? await get<string[]>('labels').then((r) => r.data, () => []) : []
   const match = selectors(pair, names)
-  open(countBy('__name__', match, await reach(match)))
+  return tableLink(countBy('__name__', match, await reach(match)))
 }
 
 // toMetric explores a metric if it has samples in the hour that the explore page shows.
 async function toMetric(name: string) {
-  if (await hasSamples([narrow('', '__name__', '=', name)], '1h')) location.hash = formatRoute('explore', new URLSearchParams({ search: name, metric: name, 'label.__ignore_usage__': '' }))
-  else await toSeries(name)
+  if (!await hasSamples([narrow('', '__name__', '=', name)], '1h')) return toSeries(name)
+  return formatRoute('explore', new URLSearchParams({ search: name, metric: name, 'label.__ignore_usage__': '' }))
 }
 
 // selectors reads name=value, of which both parts may have a = in them: one for each of
@@ -102,8 +107,8 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
   const { data: access } = useAccess()
   const blocks = useData(access?.wholeNode ? 'blocks' : undefined, (signal) => get<{ blocks: Block[] }>('status/tsdb/blocks', {}, signal))
   const [utc] = useUTC()
-  const h = data?.headStats
-  const born = data?.churn
+  if (!data) return error ? <Problem error={error} /> : <p class="empty">Loading…</p>
+  const { headStats: h, churn: born } = data
   const hours = born ? Math.max(1, (Date.now() - Date.parse(born.since)) / 3_600_000) : 1
   const bytes = bytesByMetric(blocks.data?.blocks ?? [])
   const toDay = (name: string) => {
@@ -112,21 +117,21 @@ function InMemory({ limit, choose }: { limit: number; choose(changed: Partial<Ch
   }
   return (
     <>
-      <Problem error={error} />
+      <Problem error={error ?? blocks.error} />
       {h && <Facts rows={[['Active series', count(h.numSeries)], ['Label pairs', count(h.numLabelPairs)], ['Open chunks', count(h.chunkCount)],
         ...(born ? [['New series per hour', count(Math.ceil(born.seriesCreated / hours))], ['Counted since', formatTime(Date.parse(born.since), utc)]] as [string, string][] : [])]} />}
       <div class="columns">
-        <Card title="Metrics with the most series"><Bars unit="series" rows={data?.seriesCountByMetricName ?? []} onPick={toMetric} /></Card>
-        <Card title="Labels with the most values"><Bars unit="values" rows={data?.labelValueCountByLabelName ?? []} onPick={toLabel} /></Card>
-        <Card title="Label pairs with the most series"><Bars unit="series" rows={data?.seriesCountByLabelValuePair ?? []} onPick={(p) => void toPair(p)} /></Card>
+        <Card title="Metrics with the most series"><Bars unit="series" rows={data.seriesCountByMetricName ?? []} onPick={follow(toMetric)} /></Card>
+        <Card title="Labels with the most values"><Bars unit="values" rows={data.labelValueCountByLabelName ?? []} onPick={follow(toLabel)} /></Card>
+        <Card title="Label pairs with the most series"><Bars unit="series" rows={data.seriesCountByLabelValuePair ?? []} onPick={follow(toPair)} /></Card>
         {born && <>
-          <Card title="New in the last hour, by metric (estimate)"><Bars unit="new series" rows={born.seriesCreatedByMetricName} onPick={toSeries} /></Card>
-          <Card title="Labels with the most new values (estimate)"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={toLabel} /></Card>
-          <Card title="New in the last hour, by label pair (estimate)"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={(p) => void toPair(p)} /></Card>
+          <Card title="New in the last hour, by metric (estimate)"><Bars unit="new series" rows={born.seriesCreatedByMetricName} onPick={follow(toSeries)} /></Card>
+          <Card title="Labels with the most new values (estimate)"><Bars unit="new values" rows={born.valuesCreatedByLabelName} onPick={follow(toLabel)} /></Card>
+          <Card title="New in the last hour, by label pair (estimate)"><Bars unit="new series" rows={born.seriesCreatedByLabelValuePair} onPick={follow(toPair)} /></Card>
         </>}
         <Card title="Encoded samples by metric, all compacted days, without index" class="whole">
           {bytes.length === 0 && <p class="note">{(access && ofNode(access, 'These are')) || 'Only compacted partitions are counted.'}</p>}
-          {access?.wholeNode && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toDay} />}
+          {blocks.data && <Bars unit="bytes" rows={bytes.slice(0, limit).map((r) => ({ ...r, text: formatNumber(r.value, 'bytes') }))} onPick={toDay} />}
         </Card>
       </div>
     </>
