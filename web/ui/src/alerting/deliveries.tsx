@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks'
 import { forbids } from '../shared/access'
 import { send, type Access } from '../shared/api'
+import { useSaves } from '../shared/form'
 import { visible } from '../shared/format'
 import { useOld } from '../shared/load'
 import { Card, Problem } from '../shared/parts'
@@ -56,23 +57,23 @@ export function Receivers({ deliveries, access }: { deliveries: Deliveries; acce
 }
 
 function Testable({ receiver, mayTest }: { receiver: Receiver; mayTest: boolean }) {
-  const [test, setTest] = useState<{ sending?: boolean; data?: Receiver; error?: Error }>({})
+  const test = useSaves()
+  const [tested, setTested] = useState<Receiver>()
   const old = useOld()
   // A failed test is over once a notification has arrived.
   const recovered = ({ name, lastFailure = '' }: Receiver['integrations'][number]) =>
     receiver.integrations.some((i) => i.name === name && Date.parse(i.lastDelivery ?? '') > Date.parse(lastFailure))
-  const run = () => {
-    if (test.sending) return // A disabled button would lose the focus.
-    setTest({ sending: true })
-    send<Receiver>('POST', `deliveries/test?receiver=${encodeURIComponent(receiver.name)}`, {}).then(setTest, (error) => setTest({ error }))
-  }
+  const run = () => test.run('test', async () => {
+    setTested(undefined)
+    setTested((await send<Receiver>('POST', `deliveries/test?receiver=${encodeURIComponent(receiver.name)}`, {})).data)
+  })
   return (
     <div class="receiver">
       <div>
         <ReceiverLines receiver={receiver} />
         <div role="status">
-          {test.sending && <p class="note">Sending…</p>}
-          {test.data?.integrations.filter((i) => !recovered(i)).map((i) => (
+          {test.saving && <p class="note">Sending…</p>}
+          {tested?.integrations.filter((i) => !recovered(i)).map((i) => (
             <p key={i.name}>The test by {i.name} {i.error ? `failed: ${i.error}` : 'was delivered'}, at <Moment at={(i.lastFailure ?? i.lastDelivery)!} />.</p>
           ))}
         </div>

@@ -1,19 +1,18 @@
 // The queries page: what runs now, and what queries have cost.
 
-import { useState } from 'preact/hooks'
 import { against, useAccess } from '../shared/access'
 import { Action } from '../shared/action'
 import { get, remove, type Access, type ActiveQuery, type ClusterStatus, type LedgerEntry } from '../shared/api'
 import { beginning, count, formatNumber, visible } from '../shared/format'
 import { useData, useLookup } from '../shared/load'
+import { useParameter } from '../shared/parameter'
 import { Card, Problem } from '../shared/parts'
 import { Expression } from '../promql/expression'
 
 const orders = { cpuSeconds: 'CPU time', seconds: 'time', samples: 'samples', bytes: 'bytes', count: 'number of runs' } as const
-type Order = keyof typeof orders
 
 export function QueriesPage() {
-  const [order, setOrder] = useState<Order>('cpuSeconds')
+  const [order, setOrder] = useParameter('sort', 'cpuSeconds')
   const active = useData('active', (signal) => get<{ queries: ActiveQuery[] }>('status/active_queries', {}, signal), 1000)
   const ledger = useData('ledger ' + order, (signal) => get<{ entries: LedgerEntry[]; total: number }>('status/query_ledger', { sort: order, limit: 200 }, signal), 10000)
   const entries = ledger.data?.entries ?? []
@@ -39,7 +38,7 @@ export function QueriesPage() {
         {refusal && (active.data?.queries.length ?? 0) > 0 && <p class="note">To cancel a query: {refusal}</p>}
       </Card>
       <Card title="What queries have cost" aside={
-        <label>By <select value={order} onChange={(e) => setOrder(e.currentTarget.value as Order)}>{Object.entries(orders).map(([k, name]) => <option key={k} value={k}>{name}</option>)}</select></label>}>
+        <label>By <select value={order} onChange={(e) => setOrder(e.currentTarget.value)}>{Object.entries(orders).map(([k, name]) => <option key={k} value={k}>{name}</option>)}</select></label>}>
         <Problem error={ledger.error} />
         {ledger.data && entries.length === 0 && <p class="empty">No query has run yet.</p>}
         {entries.length > 0 && (
@@ -63,6 +62,12 @@ export function QueriesPage() {
               </tbody>
             </table>
           </div>
+        )}
+        {entries.length > 0 && (
+          <p class="note">
+            {ledger.data!.total > entries.length && `These are the first ${count(entries.length)} of ${count(ledger.data!.total)} rows. `}
+            The sums begin at the last start. A row also counts the queries that differ only in numbers, durations or label values.
+          </p>
         )}
       </Card>
     </>

@@ -38,6 +38,16 @@ receivers:
     await agreesWithStatus(s, page)
     await look.check('home-deliveries')
   })
+  async function unanswered(s) {
+    const page = await s.open()
+    await page.clock.install()
+    await s.go(page, '#/alerts')
+    await page.route('**/deliveries/test?*', () => undefined)
+    await test(page)
+    await page.getByText('Sending…').waitFor()
+    await page.clock.fastForward(61e3)
+    await page.getByText('The server has not responded in a minute.').waitFor()
+  }
   async function mended(s) {
     refusing = false
     const page = await s.open()
@@ -48,5 +58,5 @@ receivers:
     await says(page, 'Notifications', /^Notifications\s+ok/)
   }
   const flags = () => ['--config.file=varve.yml', '--alertmanager.config.file=alertmanager.yml']
-  await withServer(s, { flags, files }, [refused, mended]).finally(() => hook.close())
+  await withServer(s, { flags, files }, [refused, unanswered, mended]).finally(() => hook.close())
 }

@@ -1,4 +1,4 @@
-// The page Query load names the dashboard and the panel of a query.
+// The page Query load names the dashboard and the panel of a query, keeps its order, and says what it leaves out.
 import { eventually, importMetrics, withServer } from './server.mjs'
 
 async function named(s) {
@@ -14,4 +14,15 @@ async function named(s) {
   await page.getByText('dashboard Läden, panel Wartezeit ⏱').waitFor()
 }
 
-export const queryLoad = (s) => withServer(s, {}, [named])
+async function many(s) {
+  for (let i = 0; i < 210; i++) await fetch(`${s.base}api/v1/query?query=metric_${i}`)
+  const page = await s.open()
+  await s.go(page, '#/queries')
+  await page.getByText(/the first 200 of 2\d\d rows/).waitFor()
+  const order = page.getByRole('combobox', { name: 'By' })
+  await order.selectOption('count')
+  await page.reload()
+  s.check(await order.inputValue() === 'count', 'a reload loses the order')
+}
+
+export const queryLoad = (s) => withServer(s, {}, [named, many])
