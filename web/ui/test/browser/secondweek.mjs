@@ -66,7 +66,7 @@ async function watch(s, folder, keep) {
     'www.example.org': www.address, 'shop.example.org': shop.address, '127.0.0.1:9115': blackbox.address, '127.0.0.1:9121': ofRedis.address,
     '127.0.0.1:9100': hosts.map((h) => h.address).join("', '"),
   })
-  const section = guide('ALERTS').split('## Mail and Slack')[1]
+  const section = guide('ALERTS').split('## Email (SMTP) and Slack')[1]
   const files = {
     'varve.yml': settings(),
     'alertmanager.yml': example(section, { 'mail.example.org:587': mail.address, 'hooks.slack.com': slack.address }),
