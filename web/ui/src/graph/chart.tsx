@@ -214,10 +214,10 @@ function valueAxis(unit: Unit, narrow: boolean): uPlot.Axis {
 
 const dotPixels = 5
 
-// dotPlaces has the points without a neighbour, and those of lines that would be shorter than a dot is wide.
+// dotPlaces has the points without a neighbour, and those of lines that would be shorter than two dots, and so fainter than one.
 function dotPlaces(u: uPlot, index: number): number[] | null {
   const stepPixels = u.bbox.width / uPlot.pxRatio / u.data[0].length
-  const places = lonePoints(u.data[index], Math.ceil(dotPixels / stepPixels))
+  const places = lonePoints(u.data[index], Math.ceil(2 * dotPixels / stepPixels))
   return places.length > 0 ? places : null
 }
 

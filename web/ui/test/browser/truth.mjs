@@ -55,6 +55,7 @@ async function spots(page, element) {
 async function dots(s) {
   const drawings = [
     ['an hourly gauge', query('hourly', '&from=now-1d'), '.plot', /^2[34]$/],
+    ['lines of two points', query('hourly', '&from=now-7h&step=150s'), '.plot', /^[678]$/],
     ['a spike', query('queue > 100', '&step=15s'), '.plot', /^1$/],
     ['a stacked spike', query('queue > 100', '&step=15s&d0=stacked'), '.plot', /^1$/],
     ['a spike on a dashboard', '#/views?name=Shop', '.plot', /^1$/],
