@@ -1,1 +1,1 @@
-import{Fn as e,gr as t}from"./app.js";var n=n=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
+import{In as e,_r as t}from"./app.js";var n=n=>e(`refused`,e=>t(`status/refused`,{},e),n),r=e=>e.replaceAll(`_`,` `);export{n,r as t};
