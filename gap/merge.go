@@ -13,7 +13,7 @@ import (
 //  1. A tenant has too many lost gaps: MergeClosest.
 //  2. A periodic import keeps failing: JoinStopped.
 //  3. Recordings keep running in periodic imports: MergeRecordings.
-//  4. Each peer tells of the same event: MergeOverlapping.
+//  4. Each peer, or each of two leaders in a row, tells of the same event: MergeOverlapping.
 
 const (
 	// LostMax bounds the lost gaps of a tenant.
@@ -97,9 +97,9 @@ func MergeRecordings(all []Gap) (merges []Merge) {
 	return merges
 }
 
-// MergeOverlapping merges the lost gaps of regions that overlap and say the same. The first stays.
-func MergeOverlapping(all []Gap) (merges []Merge) {
-	lost := settled(all, func(g Gap) bool { return slices.Contains([]Cause{Cut, Refill}, cmp.Or(g.Marks.Input, g.Cause)) })
+// MergeOverlapping merges the lost gaps of some causes that overlap and say the same. The first stays.
+func MergeOverlapping(all []Gap, causes ...Cause) (merges []Merge) {
+	lost := settled(all, func(g Gap) bool { return slices.Contains(causes, cmp.Or(g.Marks.Input, g.Cause)) })
 	slices.SortStableFunc(lost, func(a, b Gap) int { return cmp.Or(cmp.Compare(a.Min, b.Min), a.Opened.Compare(b.Opened)) })
 	last := map[[3]string]*Gap{}
 	for _, g := range lost {

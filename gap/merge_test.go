@@ -49,8 +49,9 @@ func TestAMergeNeverCoversLess(t *testing.T) {
 		}
 		return []Merge{{joined, last.ID}}
 	}
+	overlapping := func(all []Gap) []Merge { return MergeOverlapping(all, Cut, Refill) }
 	for name, decide := range map[string]func([]Gap) []Merge{
-		"closest": MergeClosest, "recordings": MergeRecordings, "overlapping": MergeOverlapping, "stopped": joinLast,
+		"closest": MergeClosest, "recordings": MergeRecordings, "overlapping": overlapping, "stopped": joinLast,
 	} {
 		merges := 0
 		for seed := range uint64(40) {

@@ -113,7 +113,7 @@ func (t *term) losePeerQueue(peer string, first *mark, told echo) error {
 
 // joinLosses makes one of the lost gaps that overlap and say the same, as each peer tells of an event. The first stays.
 func (t *term) joinLosses() error {
-	for _, m := range gap.MergeOverlapping(t.o.Gaps.Board().List().All()) {
+	for _, m := range gap.MergeOverlapping(t.o.Gaps.Board().List().All(), gap.Cut, gap.Refill) {
 		if err := t.o.Gaps.Narrow(t.ctx, m.Gone, []gap.Gap{m.Into}); err != nil {
 			return err
 		}

@@ -72,9 +72,9 @@ func (k *Keeper) spokenLocked(cause gap.Cause, now time.Time) bool {
 	return k.spoke[cause].After(k.heard) || now.Sub(k.led) > speakWithin
 }
 
-// boundLocked merges lost gaps while a tenant has too many. A peer bounds its own gaps.
+// boundLocked merges lost gaps of one outage, and others while a tenant has too many. A peer bounds its own gaps.
 func (k *Keeper) boundLocked(rows map[string]row) {
-	for _, decide := range []func([]gap.Gap) []gap.Merge{gap.MergeRecordings, gap.MergeClosest} {
+	for _, decide := range []func([]gap.Gap) []gap.Merge{mergeVacancies, gap.MergeRecordings, gap.MergeClosest} {
 		own := slices.DeleteFunc(sorted(rows), func(r row) bool { return r.Mirrors.Peer != "" || k.lastsLocked(&r.Gap) })
 		for _, m := range decide(gapsOf(own)) {
 			rows[m.Into.ID] = row{Gap: m.Into}

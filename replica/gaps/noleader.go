@@ -38,3 +38,6 @@ func (k *Keeper) NoLeader(from, to time.Time) {
 			"Import the samples if another server has scraped the same targets. Then run varve gaps forget.",
 	})
 }
+
+// mergeVacancies makes one gap of one outage. The first leader after it may hand over at once, and then both record it.
+func mergeVacancies(all []gap.Gap) []gap.Merge { return gap.MergeOverlapping(all, gap.NoLeader) }
