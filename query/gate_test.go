@@ -352,6 +352,22 @@ func TestATimeoutNamesTheQueueForWideQueries(t *testing.T) {
 	})
 }
 
+func TestAFineSubqueryMakesAQueryWide(t *testing.T) {
+	withCrowd(t, Options{}, 0, func(c *crowd) {
+		from := tableWorld(hosts(200, "m"), 1, func(int, int) float64 { return 1 }).local(c.t)
+		for _, step := range []string{"1m", "1s"} {
+			result, err := c.engine.Run(c.ctx, from, instant("max_over_time(m[1h:"+step+"])"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			result.Close()
+			if wide := c.engine.WideWithin(time.Minute); wide != (step == "1s") {
+				t.Errorf("with steps of %s, wide is %t", step, wide)
+			}
+		}
+	})
+}
+
 func TestAWaitIsNoCostOfAQuery(t *testing.T) {
 	withCrowd(t, Options{TurnsMax: 1}, 0, func(c *crowd) {
 		first := c.wide("runs", "1d")

@@ -32,7 +32,7 @@ type Query struct {
 	SubqueryStep func(rangeMillis int64) int64
 	// Reference evaluates an expression with Prometheus's engine.
 	Reference func(ctx context.Context, expr parser.Expr, grid Grid) (promql.Matrix, annotations.Annotations, error)
-	// Charge bounds the selectors' reads: it returns the context for those of one, over [mint, maxt].
+	// Charge bounds the selectors' reads: it returns the context for those of one, which costs as much as reading [mint, maxt].
 	Charge func(ctx context.Context, vs *parser.VectorSelector, mint, maxt int64) context.Context
 	// SamplesMax bounds the points that are held in memory (holding.go); 0 means no bound. Memory
 	// is charged for them, and for what is added to labels; nil bounds nothing.

@@ -56,6 +56,10 @@ func (s *selection) reference() (start, step int64) {
 // need lets storage leave out the labels that have none of the names.
 func (s *selection) need(names []string) { s.needed = names }
 
+// stepCharge is the least range that a step counts for, in milliseconds. It is a usual scrape interval. So the many
+// steps of a fine subquery weigh as much as a long range.
+const stepCharge = 15_000
+
 // open selects the series.
 func (s *selection) open(ctx context.Context) ([]Series, error) {
 	start, step := s.reference()
@@ -68,7 +72,7 @@ func (s *selection) open(ctx context.Context) ([]Series, error) {
 		back = s.query.Lookback
 	}
 	if s.query.Charge != nil {
-		ctx = s.query.Charge(ctx, s.vs, start-back, last)
+		ctx = s.query.Charge(ctx, s.vs, min(start-back, last-int64(s.grid.Count())*stepCharge), last)
 	}
 	s.ctx = ctx
 	var err error
