@@ -57,8 +57,8 @@ func (e *Engine) Findings() []health.Finding {
 		Part: "server", Kind: "queries-refused", Severity: health.Warning, Since: r.first.UTC(), Figure: "Queries refused",
 		Text:    "Queries have got 503 in the last 10 minutes, because the server was busy.",
 		Details: []health.Detail{{Text: fmt.Sprintf("Refused: %s. The last error: %s", readable.Count(r.count), r.reason)}},
-		Advice: "Find the costly queries on the page Query load. Narrow them, or add cores or memory. " +
-			"See docs/operating/TROUBLESHOOTING.md#requests-fail",
+		Advice: "Find the costly queries on the page Query load, for each tenant. " +
+			"Narrow them, add cores or memory, or raise query.max-concurrency. See docs/operating/TROUBLESHOOTING.md#requests-fail",
 		Link: "#/queries",
 	}}
 }

@@ -205,7 +205,7 @@ func (l *loop) tend(ctx context.Context, s *placement.Shard, found survey) error
 		case leader == nil && lasted < reportLateMax:
 			return nil
 		case leader != nil && leader.Unended > 0:
-			return fmt.Errorf("it has yet to write the stale markers of %d former targets, which takes up to three scrape intervals", leader.Unended)
+			return fmt.Errorf("it has yet to write the stale markers of %d former targets, which takes up to four scrape intervals", leader.Unended)
 		}
 		if forwarded := l.options.Forwarded; forwarded != nil {
 			if err := forwarded(ctx, n); err != nil {

@@ -658,7 +658,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: A shard is down or full, so the other shards receive its new samples
+          summary: A shard is or was down or full, so the other shards receive its new samples
           action: Start a majority of the shard's nodes, and free disk space. The shard gets its writes back once it has been healthy for five minutes.
           runbook_url: '{{ $externalURL }}/#/manual?page=operating/SHARD-FAILURES&section=detours'
       - alert: VarveMoveStalled
