@@ -63,6 +63,7 @@ async function scrolling(s) {
   await eventually(() => seenAt(45), '499', 'row 1,501')
   await eventually(() => seenAt(10), /^value/, 'the header')
   await table.evaluate((t) => { t.scrollTop = t.scrollHeight })
+  await table.evaluate((t) => t.scrollIntoView({ block: 'center' })) // The table may end below the window.
   await eventually(() => seenAt(620), '0', 'the last row')
   await page.getByLabel('Find rows').fill('pod-1234')
   await eventually(() => table.locator('td.number').allInnerTexts(), ['1,234'], 'found rows')
