@@ -116,8 +116,11 @@ func (t *trial) measure(ctx context.Context, q question, work func(*running) (as
 		var a answer
 		r, err := work(s)
 		if err == nil && r.Error == "" {
-			var body []byte
-			if body, err = s.client.reply.BodyUncompressed(); err == nil {
+			body := s.client.reply.Body()
+			if q.kind != readSamples { // That reply has snappy, which fasthttp does not know.
+				body, err = s.client.reply.BodyUncompressed()
+			}
+			if err == nil {
 				a, err = readReply(q, body)
 			}
 		}
