@@ -59,7 +59,7 @@ func (w *watch) followDetours(ctx context.Context) {
 	var end func()
 	for ; ctx.Err() == nil; sleep.For(ctx, 10*time.Second) {
 		switch all, err := w.k.survey(); {
-		case err != nil:
+		case err != nil, len(all.Shards) == 0: // A node that is not ready lists no shards.
 		case all.hasDetour() && end == nil:
 			w.k.notef("  a detour has begun")
 			end = w.k.pager.excuse(0, "VarveShardOnDetour")
