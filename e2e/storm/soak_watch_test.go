@@ -20,7 +20,7 @@ import (
 // resource is something of which a node must not need more and more.
 type resource struct {
 	name   string
-	metric string  // "": the files of its folder
+	metric string  // "": the files of its folder, without the tables of Pebble's first level
 	unit   float64 // of the metric
 	slack  float64 // a rise that means nothing
 	// slow says that it follows the flushes and compactions, so only a run of two hours can judge it.
@@ -113,7 +113,8 @@ func (r resource) read(n *node, metrics string) (value float64) {
 		}
 		return nil
 	})
-	return value
+	// Each move leaves about 100 tiny tables in that level. Pebble merges them only when it has 500.
+	return value - valueOf("varve_kv_l0_files", metrics)
 }
 
 func valueOf(metric, metrics string) (value float64) {
