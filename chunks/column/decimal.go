@@ -121,6 +121,8 @@ func (d *Decoder) decimal(c *cursor, head decimal, dst []float64) {
 		d.pickFew(dst, p, head.scaled)
 	case p.tokens != nil && summable && d.sumTokens(p, dst):
 	case p.tokens != nil && d.walk(p, dst):
+	case p.steps() && d.wantsFew():
+		d.pickSteps(dst, p, head.scaling)
 	case p.steps():
 		d.decimalSteps(p, head.scaling, dst)
 	case head.rule == ruleTwice:

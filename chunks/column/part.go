@@ -53,6 +53,9 @@ func (s Sieve) Suits(known Facts) bool {
 	return known.Plain || !s.Plain && !s.Stale
 }
 
+// SkipsMarkers reports whether the sieve is that of a range function, to which a stale marker is no sample.
+func (s Sieve) SkipsMarkers() bool { return s.Rising || s.Plain || s.Stale }
+
 // Behind returns what p, a part of columns one after the other, wants of a column of n
 // values that lies behind as many as before; p must want something there.
 func (p Part) Behind(before, n int) Part {

@@ -46,3 +46,30 @@ func TestAllDigits(t *testing.T) {
 		}
 	}
 }
+
+// TestFewOfSteadyValues sieves columns that never or seldom change, as most of kube-state-metrics do.
+func TestFewOfSteadyValues(t *testing.T) {
+	r := newRand(3, 30)
+	for name, valueAt := range map[string]func(i int) float64{
+		"whole":    func(int) float64 { return 1 },
+		"fraction": func(int) float64 { return 0.25 },
+		"steps":    func(i int) float64 { return float64(i/250) / 10 },
+	} {
+		values := make([]float64, 1000)
+		for i := range values {
+			values[i] = valueAt(i)
+		}
+		var reader CellReader
+		entry := Entry{Times: Slice{Length: uint32(len(values))}, Values: values}
+		if err := reader.Open(writeCell(t, NewCellWriter(NewEncoder(Balanced)), []Entry{entry}), Limits{}); err != nil {
+			t.Fatal(err)
+		}
+		for range 100 {
+			checkPart(t, &reader, 0, newPart(r, len(values)), values)
+		}
+		checkPart(t, &reader, 0, Part{Sieve: Sieve{Every: 50, First: 0, Second: 49, Rising: true}}, values)
+		if !reader.Sieved() || !reader.Facts().Rising {
+			t.Errorf("%s: %+v, sieved %v", name, reader.Facts(), reader.Sieved())
+		}
+	}
+}

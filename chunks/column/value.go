@@ -135,10 +135,10 @@ func (d *Decoder) body(c *cursor, kind byte, dst []float64) {
 	case kindConst:
 		bits := c.u64()
 		d.plain = bits&math.MaxInt64 < infBits && bits != 1<<63
-		fill(dst, math.Float64frombits(bits))
+		d.constant(c, dst, math.Float64frombits(bits))
 	case kindConstInt:
-		fill(dst, float64(c.constInt()))
 		d.plain = true
+		d.constant(c, dst, float64(c.constInt()))
 	case kindDecimal:
 		head := readDecimal(c, len(dst))
 		d.plain = head.exceptions == 0 && (!head.ulps || c.summarizedPlain())
@@ -167,6 +167,22 @@ func (d *Decoder) body(c *cursor, kind byte, dst []float64) {
 		c.fail("column refers to another one outside of a cell")
 	default:
 		c.fail("unknown kind of column")
+	}
+}
+
+// constant sets the wanted places of dst to v. Most series of kube-state-metrics are constant, and a graph of days
+// looks at few of their samples.
+func (d *Decoder) constant(c *cursor, dst []float64, v float64) {
+	if done := d.settleSieve(c); done {
+		return
+	}
+	if !d.wantsFew() {
+		fill(dst, v)
+		return
+	}
+	d.left = true
+	for at := range d.part.wanted(len(dst)) {
+		dst[at] = v
 	}
 }
 
