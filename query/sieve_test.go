@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/prometheus/model/labels"
 	"github.com/prometheus/prometheus/model/value"
 
+	"github.com/varve-db/varve/chunks"
+	"github.com/varve-db/varve/chunks/column"
 	"github.com/varve-db/varve/kv/pebblekv"
 	"github.com/varve-db/varve/series"
 	"github.com/varve-db/varve/tsdb"
@@ -102,6 +104,28 @@ func rhythmic(t *testing.T, r *rand.Rand, sealed, flushed int) *tsdb.DB {
 			}, "__name__", "b_bucket", "h", h, "le", le)
 		}
 	}
+	// A pod ends with a marker, which may be alone in its column, chunk or batch. Its values are constant, rise seldom or
+	// steadily, or fall once near the end.
+	for pod, end := range []int{0, 1, 300, 699, 700, 1023, 1024, 1025, 1100, 1300, 1301, 1400, 1499, samples} {
+		late = int64(pod % 4 / 3 * 40)
+		for kind, valueAt := range []func(k int) float64{
+			func(int) float64 { return 3 },
+			func(int) float64 { return -0.25 },
+			func(k int) float64 { return float64(k / 170) },
+			func(k int) float64 { return float64(k*7+k*k%5) / 10 },
+			func(k int) float64 { return float64(k % max(end-20, 1)) },
+		} {
+			add(0, func(k int) float64 {
+				switch {
+				case k == end:
+					return math.Float64frombits(value.StaleNaN)
+				case k > end:
+					return math.Inf(1)
+				}
+				return valueAt(k)
+			}, "__name__", "pod_total", "pod", fmt.Sprint(pod), "kind", fmt.Sprint(kind))
+		}
+	}
 	for i := range batches {
 		outcome, err := db.Append(context.Background(), series.DefaultTenant, &batches[i])
 		if err != nil || !outcome.Refused.Empty() {
@@ -141,9 +165,11 @@ func sieve(t *testing.T, sealed, flushed int) {
 		"max_over_time(rate(b_bucket[%s])[10m:1m])", "rate(c_total[%s] @ end())", "resets(b_bucket[%s])",
 		"avg_over_time(w[%s])", "sum_over_time(w[%s])", "sum_over_time(w[%s] offset 7m)", "avg_over_time(c_total[%s])",
 		"avg_over_time(w[%s] @ end())", "sum_over_time(c_total[%s])", "sum_over_time(b_bucket[%s])",
+		"pod_total", "rate(pod_total[%s])", "delta(pod_total[%s])", "last_over_time(pod_total[%s])", "count_over_time(pod_total[%s])",
+		"min_over_time(pod_total[%s])", "max_over_time(pod_total[%s])", "max_over_time(c_total[%s])", "min_over_time(m[%s])",
 	} {
-		for range 6 {
-			step := []time.Duration{15, 30, 45, 60, 75, 120, 300, 3600}[r.IntN(8)] * time.Second
+		for range 10 {
+			step := []time.Duration{15, 30, 45, 60, 75, 120, 300, 720, 900, 3600}[r.IntN(10)] * time.Second
 			span := time.Duration(1+r.IntN(30)) * 30 * time.Second
 			end := tableEnd.Add(time.Duration(r.IntN(600)-500) * time.Second)
 			request := Request{End: end, Step: step, Start: end.Add(-time.Duration(r.IntN(7*3600)) * time.Second)}
@@ -163,6 +189,34 @@ func sieve(t *testing.T, sealed, flushed int) {
 			if d := difference(answers[1], answers[0]); d != "" {
 				t.Fatalf("%s from %v to %v each %v: %s", request.Query, request.Start, request.End, request.Step, d)
 			}
+		}
+	}
+}
+
+// TestSieveOfEndedSeries checks that the marker at the end of a pod's counter does not have all its values decoded.
+func TestSieveOfEndedSeries(t *testing.T) {
+	db := rhythmic(t, rand.New(rand.NewPCG(7, 7)), 1500, 1500)
+	querier, err := db.Querier(series.DefaultTenant, 0, tableEnd.UnixMilli())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = querier.Close() }()
+	set, err := querier.SelectColumns(t.Context(), 0, tableEnd.UnixMilli(),
+		labels.MustNewMatcher(labels.MatchEqual, "pod", "11"), labels.MustNewMatcher(labels.MatchEqual, "kind", "3"))
+	if err != nil || set.Len() != 1 {
+		t.Fatal(set, err)
+	}
+	reader := set.Reader()
+	defer reader.Close()
+	for _, ofRange := range []bool{true, false} {
+		reader.Sieve(func(*chunks.Columns) column.Sieve { return column.Sieve{Every: 60, Rising: ofRange} })
+		c, err := reader.Read(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hasMarker := value.IsStaleNaN(c.Values[len(c.Values)-1])
+		if c.Known.Rising != ofRange || hasMarker == ofRange || len(c.Times) != len(c.Values) {
+			t.Errorf("for a range function %v: %+v, marker %v, %d times, %d values", ofRange, c.Known, hasMarker, len(c.Times), len(c.Values))
 		}
 	}
 }

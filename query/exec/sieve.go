@@ -27,7 +27,7 @@ func (s *overSelector) valueSieve() func(times *chunks.Columns) column.Sieve {
 	switch {
 	case s.looksAtEnds() && s.dialect != nil:
 		return s.dialectEndsOf
-	case s.looksAtEnds():
+	case s.looksAtEnds(), s.fast != nil && looksAtExtremes[s.call.Func.Name]:
 		return s.endsOf
 	case s.fast != nil && looksAtGaugeEnds[s.call.Func.Name]:
 		return s.gaugeEndsOf
@@ -49,6 +49,9 @@ var looksAtTimes = map[string]bool{
 
 // looksAtGaugeEnds are the functions that look only at the first and last samples of the windows, even if values fall.
 var looksAtGaugeEnds = map[string]bool{"delta": true, "first_over_time": true, "last_over_time": true}
+
+// looksAtExtremes are the functions whose result is the first or last sample of a window, if values never fall.
+var looksAtExtremes = map[string]bool{"max_over_time": true, "min_over_time": true}
 
 // looksAtEnds reports whether of a counter that never falls the function only looks at
 // the first and last samples of the windows.

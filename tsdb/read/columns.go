@@ -98,6 +98,8 @@ type ColumnReader struct {
 	out     chunks.Columns
 	*columnMemory
 
+	omitsMarker bool // The series being read ends with a stale marker, which out leaves out.
+
 	summarizer *summarizer // nil until Summarize needs it
 }
 
@@ -196,6 +198,7 @@ func (r *ColumnReader) Read(ctx context.Context, i int) (*chunks.Columns, error)
 // Sieve has Read leave values out where it pays: all but the first, the last and those
 // that the sieve lets through, which pick returns for the times of the floats, may
 // then have any contents. Positions are those in the times. Unwanted start timestamps may be missing.
+// So may a stale marker at the end, if the sieve skips markers.
 func (r *ColumnReader) Sieve(pick func(times *chunks.Columns) column.Sieve) { r.pick = pick }
 
 // tick looks at the context once in a while.

@@ -3,6 +3,8 @@ package read
 import (
 	"slices"
 
+	"github.com/prometheus/prometheus/model/value"
+
 	"github.com/varve-db/varve/chunks"
 	"github.com/varve-db/varve/chunks/column"
 )
@@ -93,6 +95,10 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 	if at, err = r.decodeValues(part); err != nil {
 		return at, err
 	}
+	if r.omitsMarker {
+		part.To--
+		out.Times, out.Alike = slices.Clip(out.Times[:part.To-part.From]), 0
+	}
 	out.Values = r.values[part.From:part.To:part.To]
 	return r.decodeStarts(total, part)
 }
@@ -101,6 +107,7 @@ func (r *ColumnReader) decodeColumns(total, from, to int) (at int, err error) {
 // there already.
 func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 	n, first, sieved := 0, true, false
+	r.omitsMarker = false
 	for i := range r.sources {
 		s, before := &r.sources[i], n
 		n += s.Count
@@ -131,6 +138,15 @@ func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 				facts = surveyed(r.values[before+wanted.From : before+wanted.To])
 			}
 		}
+		if isLast := n >= part.To; isLast && !facts.Plain && r.endsWithMarker(part) {
+			// The series has ended, as each pod does. Its marker must not undo the sieving of all runs before.
+			r.omitsMarker = true
+			values := r.values[before+wanted.From : part.To-1]
+			if len(values) == 0 {
+				break
+			}
+			facts = surveyed(values)
+		}
 		if part.Sieve.Sums && !facts.Summed {
 			part.Sieve = column.Sieve{}
 			if !first { // those before hold sums
@@ -151,6 +167,12 @@ func (r *ColumnReader) decodeValues(part column.Part) (at int, err error) {
 		}
 	}
 	return 0, nil
+}
+
+// endsWithMarker reports whether a stale marker follows the other values of a part, and its sieve has no use for that.
+// The last run must be decoded.
+func (r *ColumnReader) endsWithMarker(part column.Part) bool {
+	return part.Sieve.SkipsMarkers() && part.To-part.From > 1 && value.IsStaleNaN(r.values[part.To-1])
 }
 
 // surveyed returns the facts of a run that does not tell them, such as a short one with all digits.

@@ -8,7 +8,10 @@ package window
 // Of samples that are equal (zeros of either sign are, too) the values keep the
 // first, the times the last. A NaN counts only where there is nothing else.
 
-func lowest(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratch) bool {
+func lowest(dst []float64, s Samples, b *Bounds, params [][]float64, scratch *Scratch) bool {
+	if s.Known.Rising {
+		return first(dst, s, b, params, scratch)
+	}
 	base, end := b.span()
 	before := grown(&scratch.floats, end-base)
 	border, seen := int32(-1), int32(0)
@@ -45,7 +48,10 @@ func lowest(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratch
 	return true
 }
 
-func highest(dst []float64, s Samples, b *Bounds, _ [][]float64, scratch *Scratch) bool {
+func highest(dst []float64, s Samples, b *Bounds, params [][]float64, scratch *Scratch) bool {
+	if s.Known.Rising {
+		return last(dst, s, b, params, scratch)
+	}
 	base, end := b.span()
 	before := grown(&scratch.floats, end-base)
 	border, seen := int32(-1), int32(0)
