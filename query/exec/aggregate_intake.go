@@ -69,6 +69,7 @@ func (in *intake) group() {
 	var last uint64
 	at := int32(-1) // the group of the series before, often that of its neighbour
 	for i, s := range in.input {
+		warmLabels(in.input, i)
 		buf = appendPicked(buf[:0], s.Labels, in.names, !in.expr.Without)
 		key := xxhash.Sum64(buf)
 		if at < 0 || key != last {

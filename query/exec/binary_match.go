@@ -41,12 +41,7 @@ func (s *signatures) key(ls labels.Labels) []byte {
 }
 
 // find returns the group of a series, -1 if no series of it is known.
-func (s *signatures) find(ls labels.Labels) int {
-	if s.count() == 0 { // as for a metric that does not exist
-		return -1
-	}
-	return s.known.find(s.key(ls))
-}
+func (s *signatures) find(ls labels.Labels) int { return s.known.find(s.key(ls)) }
 
 // expect makes room for the groups of n series, if there are no groups yet.
 func (s *signatures) expect(n int) { s.known.expect(n) }
@@ -62,6 +57,7 @@ func (s *signatures) addAll(series []Series) []int {
 	s.expect(len(series))
 	groups := make([]int, len(series))
 	for i := range series {
+		warmLabels(series, i)
 		groups[i] = s.add(series[i].Labels)
 	}
 	return groups
@@ -69,11 +65,44 @@ func (s *signatures) addAll(series []Series) []int {
 
 // findAll returns the groups of series, -1 for those of unknown ones.
 func (s *signatures) findAll(series []Series) []int {
+	if s.count() == 0 { // as for a metric that does not exist
+		return slices.Repeat([]int{-1}, len(series))
+	}
 	groups := make([]int, len(series))
 	for i := range series {
+		warmLabels(series, i)
 		groups[i] = s.find(series[i].Labels)
 	}
 	return groups
+}
+
+// matchSides returns the groups of the series on both sides of a set operator, and a number above all groups.
+// A series gets -1 if the other side has none of its group. Only the smaller side's groups enter a table.
+func (q *Query) matchSides(m *parser.VectorMatching, lhs, rhs []Series) (left, right []int, groups int, err error) {
+	if len(rhs) < len(lhs) {
+		right, left, groups, err = q.matchSides(m, rhs, lhs)
+		return left, right, groups, err
+	}
+	keys, err := q.borrowKeys(m, lhs)
+	defer q.Memory.Return(keys)
+	if err != nil {
+		return nil, nil, 0, err
+	}
+	known := newSignatures(m)
+	left = known.addAll(lhs)
+	right = known.findAll(rhs)
+	matched := make([]bool, known.count())
+	for _, group := range right {
+		if group >= 0 {
+			matched[group] = true
+		}
+	}
+	for i, group := range left {
+		if !matched[group] {
+			left[i] = -1
+		}
+	}
+	return left, right, len(matched), nil
 }
 
 // joinLabels makes the labels of results.

@@ -18,8 +18,8 @@ type intersection struct {
 	lhs, rhs Operator
 	unless   bool
 
-	left, right []int // groups of the series; -1 if the right side does not have it
-	groups      int   // of the right side
+	left, right []int // groups of the series; -1 if the other side does not have it
+	groups      int
 	notes       annotations.Annotations
 }
 
@@ -38,15 +38,9 @@ func (x *intersection) Series(ctx context.Context) ([]Series, error) {
 	if err != nil {
 		return nil, firstOf(ctx, x.lhs, err)
 	}
-	keys, err := x.query.borrowKeys(x.matching, right)
-	defer x.query.Memory.Return(keys)
-	if err != nil {
+	if x.left, x.right, x.groups, err = x.query.matchSides(x.matching, left, right); err != nil {
 		return nil, err
 	}
-	groups := newSignatures(x.matching)
-	x.right = groups.addAll(right)
-	x.left = groups.findAll(left)
-	x.groups = groups.count()
 	if x.unless {
 		return left, nil
 	}
@@ -60,14 +54,11 @@ func (x *intersection) Series(ctx context.Context) ([]Series, error) {
 }
 
 func (x *intersection) Run(ctx context.Context, each Each, sink Sink) error {
-	masks := make([]presence, x.groups) // nil where the left side has no series
+	masks := make([]presence, x.groups)
 	to := make([]int, len(x.left))
 	n := 0
 	for i, group := range x.left {
 		to[i] = -1
-		if group >= 0 {
-			masks[group] = presence{}
-		}
 		if group >= 0 || x.unless {
 			to[i] = n
 			n++
@@ -75,8 +66,8 @@ func (x *intersection) Run(ctx context.Context, each Each, sink Sink) error {
 	}
 	notes, err := x.query.aside(func() error {
 		return x.rhs.Run(ctx, nil, func(i int, row *Row) error {
-			if mask := &masks[x.right[i]]; *mask != nil {
-				return mask.mark(x.query, row)
+			if group := x.right[i]; group >= 0 {
+				return masks[group].mark(x.query, row)
 			}
 			return nil
 		})
@@ -102,8 +93,8 @@ type union struct {
 	grid     Grid
 	lhs, rhs Operator
 
-	left, right []int      // groups of the series; -1 if the left side does not have it
-	masks       []presence // nil where the right side has no series
+	left, right []int      // groups of the series; -1 if the other side does not have it
+	masks       []presence // by group
 	shared      []bool     // by group: whether it has several series on the left
 	mu          sync.Mutex
 	notes       annotations.Annotations // of the right side's series
@@ -125,27 +116,19 @@ func (u *union) Series(ctx context.Context) ([]Series, error) {
 	if err != nil {
 		return nil, firstOf(ctx, u.lhs, err)
 	}
-	keys, err := u.query.borrowKeys(u.matching, left)
-	defer u.query.Memory.Return(keys)
-	if err != nil {
+	var groups int
+	if u.left, u.right, groups, err = u.query.matchSides(u.matching, left, right); err != nil {
 		return nil, err
 	}
-	if len(right) == 0 { // as for a metric that does not exist: nothing has to match
-		u.left, u.masks, u.shared = make([]int, len(left)), []presence{nil}, []bool{false}
+	if len(right) == 0 {
 		return left, nil
 	}
-	groups := newSignatures(u.matching)
-	u.left = groups.addAll(left)
-	u.right = groups.findAll(right)
-	u.masks, u.shared = make([]presence, groups.count()), make([]bool, groups.count())
-	for _, group := range u.right {
-		if group >= 0 {
-			u.masks[group] = presence{}
-		}
-	}
-	seen := make([]bool, groups.count())
+	u.masks, u.shared = make([]presence, groups), make([]bool, groups)
+	seen := make([]bool, groups)
 	for _, group := range u.left {
-		u.shared[group], seen[group] = seen[group], true
+		if group >= 0 {
+			u.shared[group], seen[group] = seen[group], true
+		}
 	}
 	if u.namesClash(left, right) {
 		return u.hold(ctx, left, right)
@@ -237,12 +220,12 @@ func (u *union) run(ctx context.Context, each Each, sink Sink) error {
 
 // mark notes where a row of the left side has points.
 func (u *union) mark(group int, row *Row) error {
+	if group < 0 {
+		return nil
+	}
 	if u.shared[group] {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-	}
-	if u.masks[group] == nil {
-		return nil
 	}
 	return u.masks[group].mark(u.query, row)
 }

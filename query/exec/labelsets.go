@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"runtime"
 	"slices"
 	"unsafe"
 
@@ -29,6 +30,26 @@ func stringAt(text string, at int) (from, to int) {
 		return at + 1, at + 1 + int(n)
 	}
 	return at + 4, at + 4 + int(text[at+1]) + int(text[at+2])<<8 + int(text[at+3])<<16
+}
+
+// warmSets is how many label sets warmLabels loads at a time.
+const warmSets = 16
+
+// warmLabels loads the label sets from series i on into the processor's cache, if i is the first of a batch.
+// A walk through one set waits for the memory at each label. Here these waits overlap.
+func warmLabels(series []Series, i int) {
+	const cacheLine = 64
+	if i%warmSets != 0 {
+		return
+	}
+	var sum byte
+	for _, s := range series[i:min(i+warmSets, len(series))] {
+		text := encoded(s.Labels)
+		for at := 0; at < len(text); at += cacheLine {
+			sum += text[at]
+		}
+	}
+	runtime.KeepAlive(sum)
 }
 
 // namesWalkedMax is up to how many names are compared one by one. A query may list tens of thousands.
