@@ -29,8 +29,13 @@ func (r *Reader) Match(ms []index.Matcher) (found *roaring.Bitmap, pending []ind
 	defer it.Close()
 	m := matching{reader: r, it: it}
 	// The cheap conditions first: known values that a series must have.
-	var rest []index.Matcher
+	// One such as pod!="" comes last: it reads all values of its label, and seldom leaves out a series.
+	var rest, last []index.Matcher
 	for _, matcher := range ms {
+		if matcher.Any && !matcher.Empty {
+			last = append(last, matcher)
+			continue
+		}
 		if !namesValues(matcher) {
 			rest = append(rest, matcher)
 			continue
@@ -46,7 +51,7 @@ func (r *Reader) Match(ms []index.Matcher) (found *roaring.Bitmap, pending []ind
 			return m.found, nil, nil
 		}
 	}
-	for _, matcher := range rest {
+	for _, matcher := range append(rest, last...) {
 		if m.found != nil && m.found.GetCardinality() <= filterMax {
 			pending = append(pending, matcher)
 			continue
