@@ -154,6 +154,29 @@ func TestTheDashboardKubernetesOnARecordedCluster(t *testing.T) {
 		"cart-58d6bb9f4c-gqtb4 0, cart-58d6bb9f4c-m2rg5 0, cart-696998c6bb-cb556 7, cart-696998c6bb-hgvkp 6")
 }
 
+// TestRestartsInTheRange has a pod for each value from which the column counts. The range is the hour before minute 30.
+func TestRestartsInTheRange(t *testing.T) {
+	v := newKubernetesView(t)
+	at := func(minute int) time.Time { return troubleBegins.Add(time.Duration(minute) * time.Minute) }
+	var lines strings.Builder
+	for namespace, pod := range map[string]struct{ created, scraped, first, last int }{
+		"old":     {created: -90, scraped: -32, first: 4, last: 6},
+		"gap":     {created: -90, scraped: 10, first: 4, last: 7},
+		"young":   {created: 5, scraped: 10, first: 4, last: 5},
+		"healthy": {created: 5, scraped: 10},
+	} {
+		for _, cluster := range []string{"", "sent"} {
+			ls := fmt.Sprintf(`cluster=%q,namespace=%q,pod="p",uid="u"`, cluster, namespace)
+			const counter = "kube_pod_container_status_restarts_total{%s,container=\"app\"} %d %d\n"
+			fmt.Fprintf(&lines, counter, ls, pod.first, at(pod.scraped).UnixMilli())
+			fmt.Fprintf(&lines, counter, ls, pod.last, at(20).UnixMilli())
+			fmt.Fprintf(&lines, "kube_pod_created{%s} %d %d\n", ls, at(pod.created).Unix(), at(20).UnixMilli())
+		}
+	}
+	v.node.do("POST", "/api/v1/import/prometheus", lines.String()).want(t, "the pods", 204, "")
+	v.want("cluster: Namespaces: Restarts", 30, "namespace", "gap 3, healthy 0, old 2, young 5")
+}
+
 // wantNamedPods checks that the lists of a node's pods change no result of its page, and keeps them for the other checks.
 func (v *kubernetesView) wantNamedPods(minute float64) {
 	list := func(menu string) string {

@@ -130,10 +130,11 @@ export function podsOf(level: Level, has: Cadvisor) {
   const recentRestarts = (window: string) => `${highest(window, countersNow)}\n- ${lowest(window, countersNow)}`
 
   // restartsInRange counts over the dashboard's whole range. A young pod, created within the range, counts from 0, because it may have
-  // restarted before its first scrape.
+  // restarted before its first scrape. Nearly all counters begin at 0, so only the others are joined: a week has many pods.
   const young = `last_over_time(${select('kube_pod_created', ...named)}[$__range]) > time() - $__range_s`
   const restartsInRange = `${highest('$__range')}
-- (${before('$__range')} or ${lowest('$__range')} * 0 and on (namespace, pod, uid) ${young} or ${lowest('$__range')})`
+- (${before('$__range')} or ${lowest('$__range')} > 0 unless on (namespace, pod, uid) ${young})
+or ${highest('$__range')}`
 
   return { level, has, select, withInit, cadvisor, only, namedNow, phase, finished, unfinished, notReady, used, held, restarts, recentRestarts, restartsInRange }
 }
