@@ -221,6 +221,11 @@ func (r *ColumnReader) Close() {
 	if r.set.budget != nil && r.bill.owed > 0 {
 		_ = r.payBytes() // it is read already
 	}
+	if r.summarizer != nil {
+		for _, page := range r.summarizer.pages {
+			r.set.q.storage.Summaries.keep(page)
+		}
+	}
 	for i, c := range r.cursors {
 		if c != nil {
 			c.Close()

@@ -20,12 +20,6 @@ type summarizer struct {
 	decoded   int
 }
 
-// openPage is the page of a generation that was used last.
-type openPage struct {
-	key       summaryKey
-	summaries summaryPage
-}
-
 // placedSummary is the summary of a series in one generation. It is not empty.
 type placedSummary struct {
 	*chunks.Summary
@@ -108,14 +102,15 @@ func (r *ColumnReader) summaryAt(place rowPlace, kind chunks.SummaryKind) *chunk
 	cache, page := r.set.q.storage.Summaries, &r.summarizer.pages[place.reader]
 	key := summaryKey{g.held.ID, place.ordinal / summaryPageSeries, kind}
 	if page.summaries == nil || page.key != key {
-		*page = openPage{key, cache.Get(key)}
+		cache.keep(*page)
+		*page = openPage{key: key, summaries: cache.Get(key)}
 	}
 	at := place.ordinal % summaryPageSeries
 	if page.summaries == nil || page.summaries[at] == nil {
 		if r.makeSummary(place, kind) != nil {
 			return nil
 		}
-		page.summaries = cache.keep(key, place.ordinal, &r.summarizer.made)
+		page.add(place.ordinal, &r.summarizer.made)
 	}
 	return page.summaries[at]
 }

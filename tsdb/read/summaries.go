@@ -44,25 +44,47 @@ func (s Summaries) ForgetOf(id block.ID) {
 	s.DropFunc(func(key summaryKey) bool { return key.id == id })
 }
 
-// keep adds a copy of a summary to a copy of its page, and returns that page. Of two readers
-// that add to one page at the same moment, one loses its summary until the next query.
-func (s Summaries) keep(key summaryKey, ordinal uint32, made *chunks.Summary) summaryPage {
-	page := new([summaryPageSeries]*chunks.Summary)
-	if old := s.Get(key); old != nil {
-		*page = *old
+// openPage is the page of a generation that a reader used last. The reader adds to its own copy, and the cache gets
+// that when the reader leaves the page.
+type openPage struct {
+	key       summaryKey
+	summaries summaryPage
+	isOwn     bool
+}
+
+// add adds a copy of the summary of a series.
+func (p *openPage) add(ordinal uint32, made *chunks.Summary) {
+	if !p.isOwn {
+		own := new([summaryPageSeries]*chunks.Summary)
+		if p.summaries != nil {
+			*own = *p.summaries
+		}
+		p.summaries, p.isOwn = own, true
 	}
-	page[ordinal%summaryPageSeries] = tooManyResets
+	kept := tooManyResets
 	if len(made.Resets) <= summaryResetsMax {
-		own := *made
-		own.Resets = slices.Concat(made.Resets) // an empty clone would hold the reader's memory
-		page[ordinal%summaryPageSeries] = &own
+		kept = new(*made)
+		kept.Resets = slices.Concat(made.Resets) // an empty clone would hold the reader's memory
 	}
-	bytes := int(unsafe.Sizeof(*page))
-	for _, kept := range page {
+	p.summaries[ordinal%summaryPageSeries] = kept
+}
+
+// keep takes a page to which a reader has added, with what other readers have added meanwhile. Of two readers
+// that leave one page at the same moment, one loses its summaries until the next query.
+func (s Summaries) keep(p openPage) {
+	if !p.isOwn {
+		return
+	}
+	others := s.Get(p.key)
+	bytes := int(unsafe.Sizeof(*p.summaries))
+	for i, kept := range p.summaries {
+		if kept == nil && others != nil {
+			kept = others[i]
+			p.summaries[i] = kept
+		}
 		if kept != nil {
 			bytes += int(unsafe.Sizeof(*kept)) + 8*cap(kept.Resets)
 		}
 	}
-	s.Put(key, page, bytes)
-	return page
+	s.Put(p.key, p.summaries, bytes)
 }
