@@ -117,7 +117,7 @@ func (d *Decoder) decimal(c *cursor, head decimal, dst []float64) {
 	}
 	summable := d.sums.Sums && d.Facts().Whole && !head.ulps
 	switch {
-	case d.wantsFew() && p.predictor == predictDelta && !p.steps():
+	case d.wantsFew() && !p.steps():
 		d.pickFew(dst, p, head.scaled)
 	case p.tokens != nil && summable && d.sumTokens(p, dst):
 	case p.tokens != nil && d.walk(p, dst):
