@@ -99,6 +99,7 @@ type ColumnReader struct {
 	*columnMemory
 
 	omitsMarker bool // The series being read ends with a stale marker, which out leaves out.
+	lastDecodes bool // Last has needed chunks in memory. Where it asks for the newest samples, it needs none.
 
 	summarizer *summarizer // nil until Summarize needs it
 }

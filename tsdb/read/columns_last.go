@@ -52,7 +52,9 @@ func (r *ColumnReader) Last(ctx context.Context, i int, from, to int64) (t int64
 	if mint := r.set.q.oldestOf(e, r.set.mint); mint > math.MinInt64 {
 		n.from = max(from, mint-1)
 	}
-	r.warmFrom(i)
+	if r.lastDecodes {
+		r.warmFrom(i)
+	}
 	exact := r.lastInMemory(e, &n)
 	if exact && !r.lastKept(e, &n) {
 		if exact, err = r.lastInRows(ctx, i, &n); err != nil {
@@ -89,6 +91,7 @@ func (r *ColumnReader) lastInMemory(e *entry, n *newest) (exact bool) {
 // for a dashboard that aligns its time. It reports false if there are other samples than floats.
 func (r *ColumnReader) lastOfEpoch(epoch *view.Epoch, e *entry, n *newest) (exact bool) {
 	var err error
+	r.lastDecodes = true
 	r.head.Reset()
 	r.chunks, err = epoch.AppendChunks(e.ref, head.Span{Min: n.from, Max: n.to}, 0, &r.head, r.chunks[:0])
 	for i := 0; i < len(r.chunks) && err == nil; i++ {
