@@ -69,7 +69,6 @@ part_queries() {
 	show compare --what=queries "${briefly[@]}" --sets=main,histogram --span=3h
 	show compare --what=queries --budget=90s --sets=lasthour,largereads $no_prometheus
 	show compare --what=queries --sets=widelive --samples-per-request=10000 --repeats-min=5 $no_prometheus
-	show compare --what=queries --sets=widelive --samples-per-request=10000 --repeats-min=5 --scale=0.25 --only=varve
 	show compare --what=queries "${briefly[@]}" --sets=node,wide --scale=0.2
 	show compare --what=queries "${briefly[@]}" --scale=0.5 \
 		--sets=shortlived,month,deletion,backfill,paths,federation,single,names,sealednative
